@@ -158,7 +158,7 @@ class Database:
 
     def resume_tasks(self) -> None:
         """Go on with resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
-        if self.catalog.options:
+        if self.catalog.options or self.catalog.has_incremental_views:
             self._wake_jobs()
         if self.catalog.subscriptions:
             self.gateway.subscriptions.wake()

@@ -54,8 +54,16 @@ class Parts:
 
     def operations_on(self, shard: int) -> Iterator[Operation]:
         """What the committed transaction executes on one of its shards. Raises errors.Error."""
+        return operations.of_commit(*self._bodies_on(shard))
+
+    def captured(self) -> Iterator[Operation]:
+        """Its CAPTURED directives. Raises errors.Error."""
+        for shard in self.shards:
+            yield from operations.captured_by(*self._bodies_on(shard))
+
+    def _bodies_on(self, shard: int) -> tuple[Iterator[bytes], bytes]:
         *earlier, last = (part for number, part in self._parts if number == shard)
-        return operations.of_commit(map(self._fetch, earlier), self._fetch(last))
+        return map(self._fetch, earlier), self._fetch(last)
 
     def _put_aside(self, data: bytes) -> range:
         try:

@@ -24,7 +24,7 @@ from ..archive.retention import expire
 from ..archive.spool import Spool, remove_spools
 from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
 from ..catalog.archiving import ArchiveSettings
-from ..errors import Error, InterfaceError, NotSupportedError, OperationalError, invariant
+from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError, OperationalError, invariant
 from ..forking import stays_here
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
@@ -35,6 +35,7 @@ from ..storage import interruption
 from ..storage.interruption import CancellableLock
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
+from ..transactions.transactions import DDL_WAIT_S
 from .base_backups import Backup
 from .companions import Companions
 from .relay import Relay
@@ -121,6 +122,9 @@ class Archiver:
         fails the settings hold all the same, and `status` tells.
         """
         self._directory()
+        if "capture" in fields:
+            self.capture(lambda _: fields["capture"])
+            return
         before = self._gateway.catalog.archive
         wanted = replace(before, **fields)
         begins = bool(wanted.location) and ("location" in fields or wanted.key_file != before.key_file)
@@ -129,7 +133,7 @@ class Archiver:
             objects.create()
             fields = {**fields, "location": objects.location, "timeline": new_name(now_us())}
         elif not wanted.location:
-            fields = {**fields, "timeline": ""}
+            fields = {**fields, "timeline": "", "capture": ""}
         if "timeline" in fields and (run := self._run) is not None and not run.relay.is_foreign:
             with suppress(Error):  # What the old store does not take now is given up.
                 run.shipper.flush(CLOSE_S)
@@ -141,6 +145,29 @@ class Archiver:
                     self._back_up(run)
             with suppress(Error):  # They tell of it themselves.
                 self._gateway.shared(Companions).back_up(is_whole=False)
+
+    def capture(self, changed: Callable[[str], str]) -> None:
+        """Change `ArchiveSettings.capture`, on the primary, at a moment when no transaction has written.
+
+        Raises errors.Error; LockTimeoutError rather than keep writers waiting for a long transaction.
+        """
+        gateway = self._gateway
+        if gateway.transactions.would_delay_ddl():
+            raise LockTimeoutError(
+                "cannot change which tables are captured while a long transaction is open",
+                hint="Retry when it has ended. SHOW TRANSACTIONS lists it.",
+            )
+        with gateway.writing() as transactions:
+            transactions.lock_timeout_s = DDL_WAIT_S
+            with transactions.defining(temporary=False), gateway.write_lock:
+                settings = replace(gateway.catalog.archive, capture=changed(gateway.catalog.archive.capture))
+                gateway.catalogs.publish(replace(gateway.catalog.next_version(), archive=settings))
+        interruption.go_on()
+
+    def flush_groups(self) -> None:
+        """On the primary: as `flush`, for the replication groups, which take over the settings first."""
+        for companion in self._gateway.shared(Companions):
+            companion.flush()
 
     def follow(self) -> None:
         """Do as the catalog in force says. Never raises, and does not wait for a store."""

@@ -12,6 +12,7 @@ class ArchiveSettings:
     """location: a directory or a URL; empty for no archive. timeline: the folder there that this database writes to.
 
     key_file: with whose content all is encrypted; empty for none. backup_interval_s: between two base backups.
+    capture: the tables whose old and new rows are logged for subscribers (`capture.py`).
     """
 
     location: str = ""
@@ -19,3 +20,4 @@ class ArchiveSettings:
     key_file: str = ""
     retention_s: float = 7 * _DAY_S
     backup_interval_s: float = _DAY_S
+    capture: str = ""

@@ -81,7 +81,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         ),
         **({"resharding": _to_json(catalog.resharding)} if catalog.resharding != Resharding() else {}),
         **({} if catalog.uncommitted is None else {"uncommitted": _uncommitted_to_json(catalog.uncommitted)}),
-        **({"archive": _to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
+        **({"archive": _archive_to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
         **({} if catalog.standby is None else {"standby": _to_json(catalog.standby)}),
         **({"subscriptions": _to_json(catalog.subscriptions)} if catalog.subscriptions else {}),
         **({"options": _options_to_json(catalog.options)} if catalog.options else {}),
@@ -109,11 +109,24 @@ def catalog_from_json(value: Any) -> Catalog:
         strays=frozenset(map(_stray_from_json, _list_if_there(value, "strays"))),
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
-        archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
+        archive=_archive_from_json(value),
         standby=_from_json(Source, value["standby"]) if "standby" in value else None,
         subscriptions=_from_json(tuple[Subscription, ...], _list_if_there(value, "subscriptions")),
         options=dict(map(_options_from_json, _list_if_there(value, "options"))),
     )
+
+
+def _archive_to_json(archive: ArchiveSettings) -> dict[str, Any]:
+    return {name: value for name, value in _to_json(archive).items() if value or name != "capture"}
+
+
+def _archive_from_json(catalog: Any) -> ArchiveSettings:
+    if "archive" not in catalog:
+        return ArchiveSettings()
+    archive: ArchiveSettings = _from_json(
+        ArchiveSettings, {"capture": "", **_field(catalog, "archive", dict)}
+    )
+    return archive
 
 
 def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[dict[str, Any]]:

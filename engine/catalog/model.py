@@ -19,6 +19,7 @@ from ..errors import InternalError
 from ..lazy import dataclass
 from ..types import Column, quote_identifier, quote_string
 from .archiving import ArchiveSettings
+from .capture import SCHEMA
 from .resharding import Resharding
 from .standby import Source
 from .subscriptions import ORIGINS, Subscription
@@ -344,6 +345,14 @@ class Catalog:
     def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
         """The one that alone may change a table; for that of the origins, any."""
         return next((one for one in self.subscriptions if key in one.keys or key == ORIGINS), None)
+
+    @property
+    def has_incremental_views(self) -> bool:
+        """Whether it has any, or tables that they have left."""
+        tables = (*self.tables, *self.grouped)
+        return any(one.is_incremental for one in self.options.values()) or any(
+            key[0] == SCHEMA for key in tables
+        )
 
     @property
     def hiding_files(self) -> set[int]:

@@ -188,7 +188,7 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if catalog.options or committed_options(catalog):
+    if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
     if catalog.subscriptions:
         return FORMAT_WITH_SUBSCRIPTIONS

@@ -1,4 +1,4 @@
-"""What `ALTER TABLE … SET (…)` says of a table: its retention, or the query that makes it a materialized view.
+"""What `ALTER TABLE … SET (…)` says of a table: its retention, or what makes it a materialized view.
 
 They are kept beside the tables, as owners are, since no shard needs them and no layout changes them.
 """
@@ -14,7 +14,8 @@ class TableOptions:
     """ttl, refresh_interval: intervals as the user wrote them; empty for none. query: empty for an ordinary table.
 
     is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
-    interval_s: the length of its TTL or refresh interval, with months of 30 days.
+    interval_s: the length of its TTL or refresh interval, with months of 30 days. built_with: of a view that
+    is incremental, the session settings that it is evaluated with, as JSON; empty for all others.
     """
 
     ttl: str = ""
@@ -24,10 +25,18 @@ class TableOptions:
     is_populated: bool = True
     is_trusted: bool = False
     interval_s: float = 0.0
+    built_with: str = ""
+
+    @property
+    def is_incremental(self) -> bool:
+        """Whether they are those of an incremental view."""
+        return bool(self.built_with)
 
     @property
     def settings(self) -> dict[str, str]:
         """Those that are not the defaults, by their names in SQL."""
+        if self.is_incremental:
+            return {"incremental": "true"}
         texts = {name: getattr(self, name) for name in ("ttl", "ttl_column", "query", "refresh_interval")}
         return {name: text for name, text in texts.items() if text} | (
             {} if self.is_populated else {"populated": "false"}

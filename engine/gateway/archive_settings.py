@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 
 from ..catalog.archiving import ArchiveSettings
+from ..catalog.capture import capture_setting, streamed_keys
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..sql.durations import shown
@@ -27,7 +28,7 @@ class ArchiveSetting:
     @property
     def names_file(self) -> bool:
         """Whether its value is a place outside of the database."""
-        return not self.field.endswith("_s")
+        return self.field in ("location", "key_file")
 
     def text(self, settings: ArchiveSettings) -> str:
         """Its value, as SHOW gives it."""
@@ -43,6 +44,8 @@ class ArchiveSetting:
             return os.path.abspath(os.path.expanduser(text))  # noqa: PTH100, PTH111  (Path raises for "~nobody-here")
         if self.names_file:
             return text
+        if self.field == "capture":
+            return capture_setting(streamed_keys(text))
         from ..sql.moments import span_us  # Late: it loads the time zones.
 
         span_s = (span_us(text) or 0) / 1e6
@@ -65,6 +68,9 @@ OF_ARCHIVE = {
         ),
         ArchiveSetting(
             "archive_backup_interval", "backup_interval_s", "a duration", "Interval between base backups"
+        ),
+        ArchiveSetting(
+            "archive_capture", "capture", "table names", "Tables whose rows are logged for `SUBSCRIBE`"
         ),
     )
 }

@@ -105,6 +105,8 @@ class Gateway:
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
         self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
+        self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
+        self.transactions.catalog_version = lambda: self.catalogs.in_force.version
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)

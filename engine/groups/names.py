@@ -1,9 +1,10 @@
 """The names by which the parts of a distributed transaction are prepared.
 
-    duckraft.<transaction id>.<deciding group>                                   for COMMIT
+    duckraft.<transaction id>;<other groups>.<deciding group>                    for COMMIT
     duckraft.<transaction id>:<user's name>:<other groups>.<deciding group>      for PREPARE TRANSACTION
 
 A name has all that it takes to end the transaction, so nothing else is stored. The added fields are percent-encoded.
+Earlier releases do not list the other groups for a COMMIT; only change streams need them.
 """
 
 from __future__ import annotations
@@ -16,8 +17,9 @@ PREFIX = "duckraft."
 
 def name_for(transaction: str, decider: str, others: Sequence[str], user_name: str | None) -> str:
     """user_name: that in PREPARE TRANSACTION; None for a COMMIT."""
-    fields = [] if user_name is None else [quote(one).replace(".", "%2E") for one in (user_name, *others)]
-    return f"{PREFIX}{':'.join([transaction, *fields])}.{decider}"
+    separator, fields = (";", others) if user_name is None else (":", [user_name, *others])
+    encoded = [quote(one).replace(".", "%2E") for one in fields]
+    return f"{PREFIX}{separator.join([transaction, *encoded])}.{decider}"
 
 
 def decider_of(name: str) -> str:
@@ -30,10 +32,15 @@ def others_of(name: str) -> list[str]:
     return _fields(name)[1:]
 
 
+def prepared_in(name: str) -> list[str]:
+    """The participants of any distributed transaction, but for the deciding group."""
+    return _fields(name, ";") or others_of(name)
+
+
 def public_name(name: str) -> str:
     """The name by which users know any prepared transaction."""
     return next(iter(_fields(name)), name)
 
 
-def _fields(name: str) -> list[str]:
-    return list(map(unquote, name.split(".")[1].split(":")[1:])) if name.startswith(PREFIX) else []
+def _fields(name: str, separator: str = ":") -> list[str]:
+    return list(map(unquote, name.split(".")[1].split(separator)[1:])) if name.startswith(PREFIX) else []

@@ -113,8 +113,8 @@ class Participant(Protocol):
     def write(self, write: Write, shard: int, query: str | None) -> Result:
         """Run a statement on the rows of a query of the session's gateway connection, or for None on no rows."""
 
-    def loader(self, write: Write, chunk_bytes: int) -> Loader:
-        """Prepare a bulk load, which returns no rows. chunk_bytes: how much each shard may buffer."""
+    def loader(self, write: Write, chunk_bytes: int) -> AbstractContextManager[Loader]:
+        """Around a bulk load, which returns no rows. chunk_bytes: how much each shard may buffer."""
 
     def placement(self, table: Table) -> str | None:
         """Inside `writing`: the column that a load may add to its rows (`placed_rows.py`); None for local shards."""

@@ -12,7 +12,7 @@ import weakref
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ..gateway.composed import Composed
 from ..gateway.connections.carrying import BATCH_ROWS, bring, described, make_like
@@ -32,9 +32,12 @@ from ..transactions import key_locks
 from ..transactions.locks import Mode
 from ..transactions.transactions import rows_of
 from ..types import Parameters, Row, quote_identifier
+from .capture import Captures, ShardCapture
 from .instants import with_values
 from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
 from .logged_rows import logged_rows
+from .reach import only_adds
+from .row_changes import BEFORE_NEW_ROWS
 from .statements import run_whole
 
 if TYPE_CHECKING:
@@ -46,8 +49,6 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
     from ..transactions.waiting import IfTaken
     from ..transactions.writer import ShardWriter
-
-_BEFORE_NEW_ROWS = duck.FIRST_NEW_ROW - 1
 
 
 class LocalParticipant:
@@ -108,14 +109,19 @@ class LocalParticipant:
         results, settings = [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
             text = with_values(next(iter(writers.values())).connection, sql)
+            operation = Operation(text.sql, parameters, settings=settings)
             for number, writer in writers.items():
                 with work(CHANGE, number) as done:
+                    if capture := self._capture(table, writer):
+                        capture.changes.note(operation)
                     result = run_whole(
                         self._connections, writer.connection, text, parameters, "", returning=returning
                     )
                     done.rows = result.rowcount
                 if result.rowcount:
-                    writer.record(Operation(text.sql, parameters, settings=settings))
+                    writer.record(operation)
+                if capture:
+                    capture.finish(self._transactions, has_changed=bool(result.rowcount))
                 results.append(result)
         return results
 
@@ -135,23 +141,35 @@ class LocalParticipant:
                 return run(write.no_rows)
             results, operation = [], self._operation(write, shard)
             types, is_open = [one.type for one in write.columns], connections.snapshots.is_open
+            capture = self._capture(write.table, writer)
             for chunk in logged_rows(
                 connections.gateway, query, types, is_open=is_open, whole=write.is_whole
             ):
+                if capture:
+                    capture.changes.note(operation(chunk))
                 with bound(writer.connection, chunk):
                     results.append(run(ROWS_NAME))
                 writer.record(operation(chunk))
+            if capture:
+                capture.finish(self._transactions, has_changed=bool(results))
         return combined("", results)
 
-    def loader(self, write: Write, chunk_bytes: int) -> Loader:
-        table = write.table
+    @contextmanager
+    def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
+        table, captures = write.table, list[ShardCapture]()
         operations = [self._operation(write, shard) for shard in range(len(table.placements))]
+        most_bytes = None if write.is_whole else chunk_bytes
         self._transactions.open()  # The writers outlast the block.
         with self._transactions.atomic(table.homes) as writers:
 
             def load(shard: int, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
                 writer, sql = writers[table.placements[shard]], write.sql(shard, ROWS_NAME)
-                chunks = _Chunks(writer, operations[shard], None if write.is_whole else chunk_bytes)
+                if capture := self._capture(table, writer):
+                    captures.append(capture)
+                    if not only_adds(sql):
+                        return _upsert(writer, capture, map(operations[shard], _chunked(batches, most_bytes)))
+                    capture.changes.note(Operation(sql))
+                chunks = _Chunks(writer, operations[shard], most_bytes)
                 rows = map(chunks.add, batches) if writer.recording else batches
                 with arriving(writer.connection, ROWS_NAME, schema, rows):
                     ((count,),) = duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))
@@ -159,7 +177,13 @@ class LocalParticipant:
                 chunks.finish()
                 return int(count)
 
-            return load
+            yield load
+        for capture in captures:
+            capture.finish(self._transactions, has_changed=True)
+
+    def _capture(self, table: Table, writer: ShardWriter) -> ShardCapture | None:
+        capture = self._gateway.shared(Captures).of(table) if self._altering is None else None
+        return None if capture is None else ShardCapture(self._gateway, table, capture, writer)
 
     def _operation(self, write: Write, shard: int) -> Callable[[Rows], Operation]:
         sql = write.sql(shard, ROWS_NAME)
@@ -220,7 +244,7 @@ class LocalParticipant:
         last: dict[int, int | None] = dict(
             self.scan(table, {one: Scan(f"{one}, system.main.max(rowid)", after=()) for one in written})
         )
-        return {shard: (last.get(shard) or _BEFORE_NEW_ROWS,) for shard in shards}
+        return {shard: (last.get(shard) or BEFORE_NEW_ROWS,) for shard in shards}
 
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
@@ -294,12 +318,31 @@ class LocalParticipant:
 
 
 def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
-    is_new = "" if scan.after is None else f"rowid > {max(scan.after, default=_BEFORE_NEW_ROWS)} AND "
+    is_new = "" if scan.after is None else f"rowid > {max(scan.after, default=BEFORE_NEW_ROWS)} AND "
     return f"SELECT {scan.select} FROM {shard_table(table, shard)} WHERE {is_new}{scan.condition}"
 
 
 def _union(queries: Sequence[str]) -> str:
     return " UNION ALL ".join(f"({query})" for query in queries)
+
+
+def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Iterator[Rows]:
+    """Each batch as a chunk, or for None all as one."""
+    if most_bytes is not None:
+        yield from (arrow_rows([compact(batch)]) for batch in batches)
+    elif whole := [compact(batch) for batch in batches]:
+        yield arrow_rows(whole)
+
+
+def _upsert(writer: ShardWriter, capture: ShardCapture, operations: Iterator[Operation]) -> int:
+    """A captured load that may update rows: a stream cannot be read twice, so it goes in chunks."""
+    count = 0
+    for operation in operations:
+        capture.changes.note(operation)
+        with bound(writer.connection, cast("Rows", operation.rows)):
+            count += duck.rows(writer.connection, operation.sql, operation.parameters)[0][0]
+        writer.record(operation)
+    return count
 
 
 class _Chunks:

@@ -118,7 +118,9 @@ _CLASSES = (
     """),
     _class(f"""
         SELECT view_oid AS oid, view_name AS relname, schema_oid AS relnamespace, view_oid + {_ROW_TYPES} AS reltype,
-            'v' AS relkind, column_count AS relnatts, true AS relhasrules, -1 AS reltuples, 'n' AS relreplident
+            CASE WHEN (lower(schema_name), lower(view_name)) IN (
+                SELECT (view_schema, view_name) FROM {S}.source_materialized) THEN 'm' ELSE 'v' END AS relkind,
+            column_count AS relnatts, true AS relhasrules, -1 AS reltuples, 'n' AS relreplident
         FROM {S}.source_views
     """),
     _class(f"""

@@ -152,10 +152,14 @@ def _declared(gateway: Gateway) -> static.Columns:
 
 
 def _materialized(gateway: Gateway) -> static.Columns:
-    """The tables that are materialized views."""
+    """The tables and views that are materialized views."""
     return static.columns(
         "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
-        [(*key, one.query, one.is_populated) for key, one in gateway.catalog.options.items() if one.query],
+        [
+            (*key, one.query, one.is_populated)
+            for key, one in gateway.catalog.options.items()
+            if one.query or one.is_incremental
+        ],
     )
 
 

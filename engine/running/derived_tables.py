@@ -65,16 +65,16 @@ def check_write(context: Context, table: Table, sql: str) -> None:
             sqlstate="42809",
             hint="Change the tables that it reads, and run REFRESH MATERIALIZED VIEW.",
         )
-    check_owns(context, table)
+    check_owns(context, table.key)
 
 
-def check_owns(context: Context, table: Table) -> None:
+def check_owns(context: Context, key: tuple[str, str]) -> None:
     """Before a refresh."""
     control = context.gateway.access
     if control.has_users and not control.may_everything(context.client):
         role = control.check_same(context.client)
-        if not control.rules.owns(role.name, (RELATION, *table.key)):
-            raise ProgrammingError(f'must be owner of materialized view "{table.name}"', sqlstate="42501")
+        if not control.rules.owns(role.name, (RELATION, *key)):
+            raise ProgrammingError(f'must be owner of materialized view "{key[1]}"', sqlstate="42501")
 
 
 def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:

@@ -316,6 +316,12 @@ def _check(context: Context, statement: Statement) -> None:
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.catalog.subscriptions or context.gateway.catalog.options:
         derived_tables.check_statement(context, statement)
+        if any(one.is_incremental for one in context.gateway.catalog.options.values()):
+            from .incremental.reading import run_merged  # Late: few databases have such views.
+
+            run = partial(_run_with_groups, context, partial(_run_alone, context), parameters=parameters)
+            if (merged := run_merged(context, statement, run)) is not None:
+                return merged
     if _REPLACES_BY_ITSELF.match(statement.written) and not parameters:
         from .resharding.replacing import replace_online
 

@@ -1,7 +1,8 @@
-"""What table options have the primary do by itself: delete expired rows, and refresh materialized views.
+"""What table options have the primary do by itself: delete expired rows, and refresh or compact materialized views.
 
-Promises: a job runs ordinary statements with the privileges of its table's owner, and only for committed options. It
-keeps no state, so the next primary simply begins again. Jobs take turns in one thread, and an error ends only one run.
+Promises: a job runs ordinary statements, and only for committed options. A TTL or a refresh has the privileges of its
+table's owner. A job keeps no state, so the next primary simply begins again. Jobs take turns in one thread, and an
+error ends only one run.
 """
 
 from __future__ import annotations
@@ -16,10 +17,12 @@ from typing import TYPE_CHECKING
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
-from ..errors import as_error
+from ..errors import DataError, as_error
 from ..services.jobs import JobStatus
+from ..services.sessions import Client
 from ..shards.names import user_table
 from ..threads import join_canceling, start_thread
+from ..transactions.transactions import DDL_WAIT_S
 from ..types import quote_identifier, quote_string
 from .derived_tables import owner_of
 
@@ -36,8 +39,14 @@ _REST = 3
 _TTL_SHARE = 0.1
 _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
 """Rows are looked at every tenth of their TTL, within these bounds. No job waits longer for its first run."""
+_COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
+"""Between two compactions of a view, and between two looks at one without deltas."""
+_COMPACTION_REST = 15
+"""Unmerged deltas cost a reader little, so compaction gets only a small share of the time."""
 
 _Key = tuple[str, str]
+_CLEANUP = ("", ""), TableOptions()
+"""The job that drops what incremental views have left."""
 
 
 class Jobs:
@@ -52,6 +61,7 @@ class Jobs:
         self._session: PrimarySession | None = None
         self._due_s: dict[tuple[_Key, TableOptions], float] = {}
         self._statuses = gateway.job_statuses
+        self._cleaned_version = -1
 
     def wake(self) -> None:
         """Look at the options again, if this is the primary. Raises errors.Error."""
@@ -74,7 +84,9 @@ class Jobs:
 
     def _is_wanted(self) -> bool:
         catalog = self._gateway.catalog
-        has_jobs = any(one.ttl or one.refresh_interval for one in catalog.options.values())
+        has_jobs = catalog.has_incremental_views or any(
+            one.ttl or one.refresh_interval for one in catalog.options.values()
+        )
         return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.makes_changes
 
     def _run(self) -> None:
@@ -98,8 +110,11 @@ class Jobs:
         jobs = [
             (key, one)
             for key, one in options.items()
-            if one.ttl or (one.refresh_interval and one.is_populated)
+            if one.ttl or one.is_incremental or (one.refresh_interval and one.is_populated)
         ]
+        catalog = self._gateway.catalog
+        if catalog.version != self._cleaned_version and catalog.has_incremental_views:
+            jobs.append(_CLEANUP)
         for key in self._statuses.keys() - dict(jobs).keys():
             del self._statuses[key]
         self._due_s = {
@@ -109,37 +124,74 @@ class Jobs:
 
     def _run_once(self, key: _Key, options: TableOptions) -> float:
         """How long the job may wait afterwards."""
-        gateway, began_at, began_s = self._gateway, time.time(), time.monotonic()
+        began_at, began_s = time.time(), time.monotonic()
         status, wait_s = self._statuses.get(key, JobStatus()), _period_s(options)
-        table = gateway.catalog.listed_table(*key)
-        if table is None or gateway.open_session is None:  # A transaction may have dropped it.
-            return wait_s
+        is_compaction = options.is_incremental or not options.settings
         try:
-            client = replace(owner_of(gateway, table, options), application="jobs")
-            with closing(gateway.open_session(client)) as self._session:
-                session = self._session
-                session.execute("BEGIN")
-                rows = _expire(session, table, options) if options.ttl else _refresh(session, table)
-                # The statements may have waited for DDL, and then met another table under its name.
-                if committed_options(gateway.catalog).get(key) != options:
-                    return wait_s
-                session.execute("COMMIT")
+            rows = self._maintain(key, options) if is_compaction else self._change(key, options)
         except Exception as error:  # A bug must show in the status, rather than end all jobs.
             failure = as_error(error)
-            if failure.message != status.error and not self._is_closed:
-                log.warning(
-                    'job of table "%s": %s', table.name, failure.message, exc_info=failure is not error
-                )
-            self._statuses[key] = replace(status, error=failure.message)
-            return min(wait_s, _WAIT_MAX_S)
+            # A compaction reads with a superuser's privileges, and such messages quote values.
+            is_private = is_compaction and isinstance(failure, DataError)
+            message = f"the view's query fails ({failure.sqlstate})" if is_private else failure.message
+            if message != status.error and not self._is_closed:
+                log.warning('job of "%s": %s', key[1], message, exc_info=failure is not error)
+            self._statuses[key] = replace(status, error=message)
+            rest_s = max(_IDLE_COMPACTION_S, _COMPACTION_REST * (time.monotonic() - began_s))
+            return min(rest_s if is_compaction else wait_s, _WAIT_MAX_S)
         took_s = time.monotonic() - began_s
-        self._statuses[key] = JobStatus(began_at, took_s, rows + status.rows if options.ttl else rows)
+        if rows is None:
+            return wait_s
+        self._statuses[key] = JobStatus(began_at, took_s, rows if options.query else rows + status.rows)
+        if is_compaction:
+            return min(max(wait_s if rows else _IDLE_COMPACTION_S, _COMPACTION_REST * took_s), _WAIT_MAX_S)
         if not options.ttl:
             return max(wait_s - took_s, _WAIT_MIN_S)
         return _REST * took_s if rows >= BATCH_ROWS else max(wait_s, _REST * took_s)
 
+    def _change(self, key: _Key, options: TableOptions) -> int | None:
+        """Run a TTL or a refresh; its rows, or None if the table is gone."""
+        gateway = self._gateway
+        table = gateway.catalog.listed_table(*key)
+        if table is None or gateway.open_session is None:
+            return None
+        client = replace(owner_of(gateway, table, options), application="jobs")
+        with closing(gateway.open_session(client)) as session:
+            self._session = session
+            session.execute("BEGIN")
+            rows = _expire(session, table, options) if options.ttl else _refresh(session, table)
+            # The statements may have waited for DDL, and then met another table under its name.
+            if committed_options(gateway.catalog).get(key) != options:
+                return None
+            session.execute("COMMIT")
+        return rows
+
+    def _maintain(self, key: _Key, options: TableOptions) -> int | None:
+        """Compact an incremental view, or clean up; the deltas that it has removed, or None if it is put off."""
+        from .incremental import maintenance  # Late: few databases have such views.
+
+        gateway, catalog = self._gateway, self._gateway.catalog
+        if catalog.uncommitted is not None or catalog.standby is not None or gateway.open_session is None:
+            return None
+        obsolete = [] if options.is_incremental else maintenance.obsolete_tables(gateway)
+        if not options.is_incremental and not obsolete:
+            self._cleaned_version = catalog.version
+            return None
+        needs_ddl = obsolete or not maintenance.is_built(gateway, key)
+        if needs_ddl and gateway.transactions.would_delay_ddl():
+            return None
+        with closing(gateway.open_session(Client(application="jobs"))) as session:
+            self._session = session
+            session.execute(f"SET lock_timeout = '{DDL_WAIT_S:g}s'")
+            if options.is_incremental:
+                return maintenance.maintain(gateway, session, key)
+            maintenance.drop(session, obsolete)
+        return None
+
 
 def _period_s(options: TableOptions) -> float:
+    if not options.interval_s:
+        return _COMPACTION_S
     ttl_period_s = min(_TTL_SHARE * options.interval_s, _WAIT_MAX_S)
     return max(_WAIT_MIN_S, ttl_period_s if options.ttl else options.interval_s)
 

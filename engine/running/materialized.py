@@ -2,17 +2,23 @@
 
 Each statement here runs ordinary ones in one transaction, which find their own way to the primary and the groups. A
 refresh deletes and inserts rows, so readers keep their snapshots and never wait for it.
+An incremental one is a view with an option instead (`incremental/`).
 """
 
 from __future__ import annotations
 
+from contextlib import closing, suppress
+
+from ..catalog.capture import Key
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions, set_clause
-from ..errors import Notice, NotSupportedError, ProgrammingError
+from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..results.result import Result
+from ..services.sessions import Client
 from ..shards.names import user_table
 from ..sql.materialized import ViewStatement, parse_view_statement
 from ..sql.statement import Statement
+from ..storage import interruption
 from ..types import Parameters, quote_identifier
 from .context import Context
 from .defining.table_options import check_is_query
@@ -32,14 +38,29 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     tag, rowcount = "COMMENT" if parsed.verb == "COMMENT" else f"{parsed.verb} MATERIALIZED VIEW", -1
     if parsed.verb == "CREATE":
         _create(context, parsed)
+    elif parsed.verb == "REFRESH" and (key := _incremental(context, parsed.names[0])):
+        if not parsed.has_data:
+            raise NotSupportedError("an incremental materialized view cannot use WITH NO DATA")
+        _maintain(context, key, is_at_primary=statement.object_kind == "BUILD")
     elif parsed.verb == "REFRESH":
         with as_one(context):
             rowcount = _refresh(context, _find(context, parsed.names[0]), has_data=parsed.has_data)
     else:
-        found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
-        if [_find(context, name) for name in found]:
-            context.run(parsed.table_sql).close()
+        _pass_on(context, parsed)
     return Result((), tag, rowcount=rowcount)
+
+
+def _pass_on(context: Context, parsed: ViewStatement) -> None:
+    """ALTER, DROP or COMMENT."""
+    found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
+    views = [name for name in found if _incremental(context, name)]
+    tables = [_find(context, name) for name in found if name not in views]
+    if views and parsed.names[1:]:  # DuckDB drops one view at a time.
+        with as_one(context):
+            for name in found:
+                context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
+    elif views or tables:
+        context.run(parsed.view_sql if views else parsed.table_sql).close()
 
 
 def _create(context: Context, parsed: ViewStatement) -> None:
@@ -51,16 +72,60 @@ def _create(context: Context, parsed: ViewStatement) -> None:
         raise NotSupportedError("a materialized view cannot be temporary, or in an attached database")
     check_is_query(parsed.query)
     _check_uses_no_temporary(context, parsed.query)
-    options = TableOptions(query=parsed.query, refresh_interval=parsed.interval, is_populated=parsed.has_data)
     target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
+    if parsed.is_incremental:
+        _create_incremental(context, parsed, target)
+        return
+    options = TableOptions(query=parsed.query, refresh_interval=parsed.interval, is_populated=parsed.has_data)
     with as_one(context):
         context.run(parsed.table_sql).close()
         context.run(f"ALTER TABLE {target} {set_clause(options.settings)}").close()
 
 
+def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
+    with as_one(context):
+        context.run(parsed.view_sql).close()
+        context.run(f"ALTER VIEW {target} SET (incremental = true)").close()
+    try:
+        context.run(f"REFRESH MATERIALIZED VIEW {target}").close()
+    except Error:
+        with interruption.undisturbed(), suppress(Error):
+            context.run(f"DROP VIEW {target}").close()
+        raise
+
+
+def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
+    """Do now what the job of an incremental view would. A transaction leaves that to the job."""
+    gateway = context.gateway
+    check_owns(context, key)
+    if context.connections.transactions.explicit is not None or gateway.open_session is None:
+        return
+    if not is_at_primary:
+        context.run(f"REFRESH INCREMENTAL MATERIALIZED VIEW {'.'.join(map(quote_identifier, key))}").close()
+        return
+    from .incremental.maintenance import maintain  # Late: few databases have such views.
+
+    with context.connections.transactions.changing("REFRESH MATERIALIZED VIEW") as transaction:
+        transaction.is_counted = False
+        transaction.check_may_write("REFRESH MATERIALIZED VIEW")
+    interruption.go_on()
+    session = gateway.open_session(Client(application="jobs"))
+    with closing(session), interruption.woken_by_stop(session.cancel):
+        if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
+            session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
+        maintain(gateway, session, key)
+
+
+def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
+    """The key of the incremental view that a name means."""
+    schema, last = context.gateway.schema_and_name(name)
+    key = schema.lower(), last.lower()
+    return key if context.gateway.catalog.options.get(key, TableOptions()).is_incremental else None
+
+
 def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
     options, target = context.gateway.catalog.options[table.key], user_table(table)
-    check_owns(context, table)
+    check_owns(context, table.key)
     _check_uses_no_temporary(context, options.query)
     insert = f"INSERT INTO {target} AS {REFRESHING} SELECT * FROM ({options.query}\n)"
     # Its owner must not get to see more by having a superuser refresh it.

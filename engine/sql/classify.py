@@ -107,7 +107,9 @@ _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "T
 
 _OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
 """First words of admin commands about the archive."""
-_ARCHIVE_SETTINGS = frozenset({"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL"})
+_ARCHIVE_SETTINGS = frozenset(
+    {"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL", "ARCHIVE_CAPTURE"}
+)
 
 _BEGIN_OF_TASKS = {
     **dict.fromkeys(("SPLIT", "REBALANCE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
@@ -220,7 +222,8 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper
     if first in _OF_VIEWS and _is_about_materialized_view(lexemes):
-        return Classified(StatementKind.MATERIALIZED)
+        is_build = [lexeme.upper for lexeme in lexemes[:2]] == ["REFRESH", "INCREMENTAL"]
+        return Classified(StatementKind.MATERIALIZED, object_kind="BUILD" if is_build else "")
     if _is_about_tasks(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="TASK")
     if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
@@ -238,7 +241,7 @@ def classify(text: str) -> Classified:
     if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
         return Classified(StatementKind.ACCESS)
     if first == "SUBSCRIBE":
-        asks_position = [lexeme.upper for lexeme in lexemes[1:]] == ["POSITION"]
+        asks_position = [lexeme.upper for lexeme in lexemes[1:3]] in (["POSITION"], ["POSITION", "OF"])
         return Classified(StatementKind.SUBSCRIBE, object_kind="POSITION" if asks_position else "")
     if first in _SIMPLE:
         return Classified(_SIMPLE[first])

@@ -1,7 +1,8 @@
-"""Statements about materialized views, in terms of the tables that store them.
+"""Statements about materialized views, in terms of the tables that store them, or of ordinary views.
 
     CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
         AS query [WITH [NO] DATA]
+    CREATE INCREMENTAL MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] AS query
     REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]
     ALTER | DROP | COMMENT ON MATERIALIZED VIEW …
 
@@ -21,18 +22,20 @@ _REFRESH = "REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]"
 
 @dataclass(frozen=True, slots=True)
 class ViewStatement:
-    """verb: its first word. names: of its views. table_sql: the same statement about a table; empty for REFRESH.
+    """verb: its first word. names: of its views. table_sql, view_sql: the same statement about a table or a view.
 
-    is_conditional: IF [NOT] EXISTS. query, interval: of CREATE.
+    is_conditional: IF [NOT] EXISTS. query, interval, is_incremental: of CREATE.
     """
 
     verb: str
     names: tuple[tuple[str, ...], ...]
     table_sql: str = ""
+    view_sql: str = ""
     is_conditional: bool = False
     has_data: bool = True
     query: str = ""
     interval: str = ""
+    is_incremental: bool = False
 
 
 def parse_view_statement(text: str) -> ViewStatement:
@@ -42,13 +45,10 @@ def parse_view_statement(text: str) -> ViewStatement:
     words.usage = {"CREATE": _CREATE, "REFRESH": _REFRESH}.get(verb, f"{verb} … MATERIALIZED VIEW name …")
     if verb == "COMMENT":
         words.expect("ON")
-    if words.take("INCREMENTAL"):
-        raise NotSupportedError(
-            "incremental materialized views are not supported", hint="Use REFRESH EVERY 'interval'."
-        )
     first = words.index
+    is_incremental = verb in ("CREATE", "REFRESH") and words.take("INCREMENTAL")
     words.expect("MATERIALIZED", "VIEW")
-    table_sql = _replaced(text, words, first, "TABLE")
+    table_sql, view_sql = _replaced(text, words, first, "TABLE"), _replaced(text, words, first, "VIEW")
     if verb == "REFRESH":
         words.take("CONCURRENTLY")
         names, has_data = (words.qualified_name(),), _cut_with_data(words)
@@ -59,10 +59,16 @@ def parse_view_statement(text: str) -> ViewStatement:
     while verb == "DROP" and words.take(","):
         listed.append(words.qualified_name())
     if verb != "CREATE":
-        return ViewStatement(verb, tuple(listed), table_sql, is_conditional)
+        return ViewStatement(verb, tuple(listed), table_sql, view_sql, is_conditional)
     interval = ""
     while not words.take("AS"):
         first = words.index
+        if (
+            is_incremental
+            and words.next is not None
+            and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON")
+        ):
+            raise _always_current("a schedule or a sharding clause", words.position)
         if words.take("REFRESH", "EVERY"):
             interval = words.string()
             table_sql = _replaced(table_sql, words, first, "")
@@ -75,7 +81,20 @@ def parse_view_statement(text: str) -> ViewStatement:
     if words.next is None:
         raise words.error()
     query = text[words.next.start : words.lexemes[-1].end]
-    return ViewStatement(verb, tuple(listed), table_sql, is_conditional, has_data, query, interval)
+    if is_incremental and not has_data:
+        raise _always_current("WITH NO DATA", None)
+    view_sql = view_sql[: words.lexemes[-1].end]
+    return ViewStatement(
+        verb, tuple(listed), table_sql, view_sql, is_conditional, has_data, query, interval, is_incremental
+    )
+
+
+def _always_current(clause: str, position: int | None) -> NotSupportedError:
+    return NotSupportedError(
+        f"an incremental materialized view cannot use {clause}",
+        hint="It is always current, and is stored where its tables are.",
+        position=position,
+    )
 
 
 def _cut_with_data(words: Words) -> bool:

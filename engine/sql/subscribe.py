@@ -1,6 +1,7 @@
 """The statement that follows tables, and the words of its rows.
 
     SUBSCRIBE TO table [, …] [FROM position] [WITH SNAPSHOT] [UNTIL NOW]
+    SUBSCRIBE POSITION [OF table [, …]]
 
 Leaves to others: what it does (`backup/stream/`).
 """
@@ -19,7 +20,8 @@ from .names import name_at
 from .reader import Reader
 
 ASK_POSITION = "SUBSCRIBE POSITION"
-"""What any node asks the primary: it answers with a position that is behind all commits, and in the archive."""
+"""What any node asks the primary: it answers with a position that is behind all commits, and in the archive.
+With tables it first has their rows captured, and also gives the position as a time."""
 
 LEADING = (
     Column("_position", "VARCHAR"),
@@ -71,14 +73,7 @@ def parse_subscribe(sql: str, parameters: Parameters = None) -> Subscribe:
     reader = Reader(sql)
     if reader.word(1) != "TO":
         raise _malformed(reader, 1)
-    names: list[tuple[str, ...]] = []
-    at = 1
-    while not names or reader.symbol(at) == ",":
-        found = name_at(reader.lexemes, at + 1)
-        if found is None:
-            raise _malformed(reader, at + 1)
-        names.append(found[0])
-        at = found[1]
+    names, at = _names(reader, 2)
     values = list(parameters.values() if isinstance(parameters, Mapping) else parameters or ())
     position = None
     if reader.word(at) == "FROM":
@@ -95,6 +90,27 @@ def parse_subscribe(sql: str, parameters: Parameters = None) -> Subscribe:
     if values:
         raise ProgrammingError("SUBSCRIBE accepts a parameter only for its position", sqlstate="42P02")
     return Subscribe(tuple(names), position, *options)
+
+
+def parse_names(text: str, first: int = 0) -> list[tuple[str, ...]]:
+    """The names that a text lists from its word of this index to its end. Raises ProgrammingError."""
+    reader = Reader(text)
+    names, at = _names(reader, first) if first < reader.end else ([], reader.end)
+    if at < reader.end:
+        raise _malformed(reader, at)
+    return names
+
+
+def _names(reader: Reader, at: int) -> tuple[list[tuple[str, ...]], int]:
+    """Those of a list, and the index after it."""
+    names: list[tuple[str, ...]] = []
+    while True:
+        if (found := name_at(reader.lexemes, at)) is None:
+            raise _malformed(reader, at)
+        names.append(found[0])
+        if reader.symbol(found[1]) != ",":
+            return names, found[1]
+        at = found[1] + 1
 
 
 def written(parts: Sequence[str]) -> str:

@@ -10,7 +10,12 @@ Two operations are *directives* instead of SQL. With them, a prepared transactio
                      inserted as rows of the table of prepared transactions (`of_commit`)
     RUN PREPARED     executes the operations in these rows (`expanded`)
 
-Their parameters are the fields of `StoredParts`. Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier
+Their parameters are the fields of `StoredParts`. A third directive is never executed:
+
+    CAPTURED         old and new rows for subscribers. Its parameters are a table's schema and name and, unless the
+                     operation has rows, a list of them. Each row begins with a weight: 1 if it was added, -1 if removed
+
+Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier
 releases read all other bodies and reject these.
 
 Promises: `decode` gives what `encode` was given, as far as DuckDB can tell; `apply` runs an operation as it was run;
@@ -39,6 +44,7 @@ from .value_codec import read_value, write_value
 VERSION = 2
 VERSION_WITH_DIRECTIVES = 3
 STORE_PREPARED, RUN_PREPARED = "STORE PREPARED", "RUN PREPARED"
+CAPTURED = "CAPTURED"
 MOST_JOINED = 256
 """How many inserts become one statement at most."""
 
@@ -130,16 +136,25 @@ def of_commit(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
     earlier, last: the encoded operations of its records for that shard, in order; any may be empty.
     """
-    final = decode(last) if last else []
     bodies = filter(None, earlier)
-    if not any(one.sql == STORE_PREPARED for one in final):
-        for body in bodies:
-            yield from decode(body)
-    for operation in final:
+    for operation in _committed(bodies, last):
         if operation.sql == STORE_PREPARED:
             yield from StoredParts.of(operation).inserts(bodies)
-        else:
+        elif operation.sql != CAPTURED:
             yield operation
+
+
+def captured_by(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
+    """As `of_commit`, but only its CAPTURED directives."""
+    return (one for one in _committed(filter(None, earlier), last) if one.sql == CAPTURED)
+
+
+def _committed(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
+    final = decode(last) if last else []
+    if not any(one.sql == STORE_PREPARED for one in final):
+        for body in earlier:
+            yield from decode(body)
+    yield from final
 
 
 def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Operation]:
@@ -147,7 +162,7 @@ def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Oper
     if operation.sql == RUN_PREPARED:
         for _, body in StoredParts.of(operation).read(connection):
             yield from joined(decode(body))
-    else:
+    elif operation.sql != CAPTURED:
         yield operation
 
 
@@ -156,7 +171,7 @@ def encode(operations: Sequence[Operation]) -> bytes:
     version = VERSION
     parts: list[bytes] = []
     for operation in operations:
-        if operation.sql in (STORE_PREPARED, RUN_PREPARED):
+        if operation.sql in (STORE_PREPARED, RUN_PREPARED, CAPTURED):
             version = VERSION_WITH_DIRECTIVES
         write_value(parts, operation.sql)
         write_value(parts, operation.parameters)
@@ -220,7 +235,8 @@ def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
 
     Measured: 5000 inserts of one row take 3.4 s one by one, and 0.2 s so.
     """
-    for are_rows, group in groupby(operations, key=lambda one: is_logged(one.sql)):
+    executed = (one for one in operations if one.sql != CAPTURED)
+    for are_rows, group in groupby(executed, key=lambda one: is_logged(one.sql)):
         yield from (_merged if are_rows else _joined_inserts)(group)
 
 

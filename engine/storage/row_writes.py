@@ -87,11 +87,16 @@ class RowWrites:
             else:
                 yield _by_keys(table, self.key, fields), _columns(rows)
         for fields, rows in self._inserts():
-            yield f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
+            yield batch_insert(table, fields, rows)
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
         for fields, rows in groupby(self._inserted.values(), key=tuple):
             yield fields, [tuple(row.values()) for row in rows]
+
+
+def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
+    """One INSERT for some rows, at least one, and its parameters."""
+    return f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
 
 
 def is_logged(sql: str) -> bool:

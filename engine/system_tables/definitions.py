@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from ..catalog.capture import SCHEMA
 from ..catalog.table_options import set_clause
 from ..coordination.cluster_settings import replicas_of
 from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
 from ..shards.names import user_table
 from ..sql.declared_types import POSTGRESQL, declared_types, redeclared
-from ..types import Row
+from ..types import Row, quote_identifier
 from .grouped import clause_of
 from .shards import of_one_catalog
 from .table import Shown, SystemTable
@@ -38,6 +39,9 @@ def _definitions(gateway: Gateway) -> list[Row]:
     texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
     texts += _options(gateway)
     texts += [(view, left_out(view)) for view in made.missing]
+    texts = [
+        (one, text) for one, text in texts if SCHEMA not in (one.schema, one.name)
+    ]  # Jobs rebuild these.
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
 
 
@@ -47,6 +51,9 @@ def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
         if (table := gateway.catalog.listed_table(*key)) is not None:
             sql = f"ALTER TABLE {user_table(table)} {set_clause(options.settings)};"
             yield Definition("options", table.schema, table.name, sql), sql
+        elif options.is_incremental:
+            sql = f"ALTER VIEW {'.'.join(map(quote_identifier, key))} {set_clause(options.settings)};"
+            yield Definition("options", *key, sql), sql
 
 
 def _statement(gateway: Gateway, definition: Definition) -> str:

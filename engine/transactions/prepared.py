@@ -35,9 +35,10 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..catalog.capture import PREPARED_TABLE
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
-from ..groups.names import public_name
+from ..groups.names import prepared_in, public_name
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
 from ..storage import duck, shard
@@ -62,7 +63,7 @@ _BY_VALUE, _BY_REFERENCE = 1, 2
 """The versions of a head."""
 _KEY = (('"transaction"', "VARCHAR"), ('"part"', "INTEGER"))
 _FIELDS = (*_KEY, ('"shard"', "INTEGER"), ('"body"', "BLOB"))
-_LAYOUT = RowLayout(("duckraft", "prepared"), '"duckraft"."prepared"', _FIELDS, _KEY, "false")
+_LAYOUT = RowLayout(PREPARED_TABLE, '"duckraft"."prepared"', _FIELDS, _KEY, "false")
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +162,7 @@ class PreparedTransactions:
     def reserve(self, name: str, transaction: Transaction) -> Prepared:
         """Keep a name for a transaction that is being prepared. Raises ProgrammingError for one that is in use."""
         public = public_name(name)
-        if len(public.encode()) > NAME_BYTES_MAX:
+        if len(public.encode()) > NAME_BYTES_MAX and not (public == name and prepared_in(name)):
             raise ProgrammingError(
                 f'transaction identifier "{public}" is too long',
                 sqlstate="22023",
@@ -419,6 +420,7 @@ def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, Wri
     found = {number: WriteSet() for number in (head.home, *write_sets)}
     for number, writes in write_sets.items():
         found[number].extend(writes)
+        found[number].captured += writes.captured
     for part in range(head.parts + 1):
         found[head.home].put(_LAYOUT, (head.transaction, part), None, None)
     return found

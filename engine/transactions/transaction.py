@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from ..errors import OperationalError
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
+from .write_set import WriteSet
 
 if TYPE_CHECKING:
-    from .write_set import WriteSet
     from .writer import ShardWriter
 
 
@@ -49,7 +49,7 @@ class Transaction:
     it has done, before anybody gets its locks. left_out: at REPEATABLE READ, once its moment is settled, the groups of
     nodes that could not be reached then. log_id: under which the logs have what its writers do; its id, unless it has
     committed a part. defines: whether it has changed definitions. unseen: the tables, by key, that its snapshot does
-    not show as they were when it began.
+    not show as they were when it began. catalog_version: the one in force then.
     """
 
     id: str
@@ -79,6 +79,7 @@ class Transaction:
     log_id: str = ""
     defines: bool = False
     unseen: frozenset[tuple[str, str]] = frozenset()
+    catalog_version: int = 0
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id
@@ -105,6 +106,12 @@ class Transaction:
         """The database's shards that it has changed so far. Any thread may ask."""
         changed = [number for number, writer in list(self.writers.items()) if writer.changed]
         return sorted({*changed, *list(self.write_sets), *self.prepared_shards})
+
+    def write_set(self, number: int) -> WriteSet:
+        """That of a shard, which is about to get a write."""
+        if number not in self.write_sets:
+            self.write_sets[number] = WriteSet()
+        return self.write_sets[number]
 
     def enter(self, phase: str) -> None:
         """A phase of its commit begins."""

@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 
 CHECKPOINT_WAIT_S = 5.0
 """How long the statement CHECKPOINT waits for transactions that are in its way."""
+DDL_WAIT_S = 1.0
+"""How long DDL that no user has asked for waits for the catalog lock."""
 
 _CHECKPOINT_AGAIN_S = 0.01
 _QUIET_S = 0.25
@@ -95,6 +97,7 @@ class Transactions:
         self.watches = Watches()
         self.layout: Callable[[], int] = lambda: 0
         """Gives the number of the layout in force."""
+        self.catalog_version: Callable[[], int] = lambda: 0
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
         self.staged = StagedWrites(time.monotonic)
@@ -113,6 +116,8 @@ class Transactions:
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
         """Gives the keys of the tables that show what is not committed."""
         self.is_standby: Callable[[], bool] = lambda: False
+        self.has_subscribers: Callable[[], bool] = lambda: False
+        """Whether rows of any table are captured for change streams."""
         self._pipeline = CommitPipeline(self.gate, applying)
         self._ids = TransactionIds()
         self._snapshot_s = 0.0
@@ -233,9 +238,15 @@ class Transactions:
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement
         )
+        transaction.catalog_version = self.catalog_version()
         self.active[transaction.id] = transaction
         self.locks.enlist(transaction.id, session)
         return transaction
+
+    def would_delay_ddl(self) -> bool:
+        """Whether a long transaction has the catalog lock. DDL would wait for it, and all writers for the DDL."""
+        long_ago = time.time() - DDL_WAIT_S
+        return any(one.keeps_definitions and one.started_at < long_ago for one in list(self.active.values()))
 
     def check_takes_changes(self, transaction: Transaction) -> None:
         """Raise OperationalError (25006) in a standby, unless the transaction is its source's."""
@@ -420,6 +431,11 @@ class Transactions:
         """One more transaction has ended so."""
         with self._counting:
             self.outcomes[outcome] += 1
+
+
+def note_append(transaction: Transaction, table: Table, shard: int) -> None:
+    """A transaction adds rows to a table without a lock. Whoever asks what it has changed learns of them."""
+    transaction.locked.append((rows_of(table, shard), None))
 
 
 def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple[Resource, Mode]]:

@@ -52,12 +52,16 @@ class TableWrites:
 
 
 class WriteSet:
-    """Not safe for threads. size_bytes: about how much was written, overwritten rows included."""
+    """Not safe for threads. size_bytes: about how much was written, overwritten rows included.
 
-    __slots__ = ("size_bytes", "tables")
+    captured: the CAPTURED directives for these writes, which only the WAL gets.
+    """
+
+    __slots__ = ("captured", "size_bytes", "tables")
 
     def __init__(self) -> None:
         self.tables: dict[str, TableWrites] = {}
+        self.captured: list[Operation] = []
         self.size_bytes = 0
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
@@ -79,7 +83,7 @@ class WriteSet:
         self.size_bytes += 2 * ENTRY_BYTES + size_of(row or key)
 
     def extend(self, later: WriteSet) -> None:
-        """Add the writes that follow these."""
+        """Add the writes that follow these, without their directives."""
         for more in later.tables.values():
             table = self._table(more.layout)
             table.writes.extend(more.writes)
@@ -91,6 +95,7 @@ class WriteSet:
         for name, table in self.tables.items():
             for sql, parameters, head in table.writes.logged(name):
                 yield Operation(sql, parameters, head=head)
+        yield from self.captured
 
     def run(self, connection: duck.Connection, number: int) -> None:
         """Make the writes in an open DuckDB transaction on their shard. Raises errors.Error."""

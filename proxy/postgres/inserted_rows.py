@@ -16,8 +16,8 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.catalog.model import Table
+from duckraft.engine.gateway.columns import insertable_columns
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.running.dml.columns import insertable_columns
 from duckraft.engine.session import Session
 from duckraft.engine.sql.insert import parse_insert
 from duckraft.engine.sql.names import folded

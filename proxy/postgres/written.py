@@ -336,7 +336,7 @@ class _Writing:
         """The columns that a list without names fills."""
         table = self._target.table
         if table is not None and count != len(table.columns):
-            from duckraft.engine.running.dml.columns import insertable_columns
+            from duckraft.engine.gateway.columns import insertable_columns
 
             insertable = insertable_columns(self._session.context.gateway, table)
             return tuple(one.column.name for one in insertable)

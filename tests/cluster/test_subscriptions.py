@@ -6,9 +6,13 @@ import threading
 import time
 from contextlib import ExitStack, suppress
 
+import pytest
+
 import duckraft
+from tests.engine.backup.stream.following import brief, run, told
 
 from .moments import with_files
+from .operations import operated
 from .processes import PATIENCE_S, Cluster
 
 ACCOUNTS = 8
@@ -71,4 +75,54 @@ def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
         for subscription, accounts in followed:
             follow(subscription, accounts, final[0])
             assert accounts == final
+        assert cluster.bugs() == []
+
+
+def test_distributed_transactions_come_whole_across_a_failover_and_a_move(tmp_path):
+    with (
+        operated(tmp_path, 4, with_files, crashes=False, failure_timeout="3s") as operator,
+        ExitStack() as stack,
+    ):
+        cluster = operator.cluster
+        primary = cluster.primary()
+        other = next(one for one in cluster.nodes.values() if one is not primary)
+        url = f"duckraft://test@{other.place.lines}?sslmode=disable"
+        for sql in (
+            "CREATE TABLE accounts (id INTEGER PRIMARY KEY, n INTEGER) SHARD BY HASH (id)",
+            f"INSERT INTO accounts SELECT range, 0 FROM range({ACCOUNTS})",
+            "CREATE TABLE here (a INTEGER) ON ALL NODES",
+            "CREATE TABLE copied (a INTEGER) REFERENCE",
+            f"SET GLOBAL archive = '{tmp_path / 'archive'}'",
+        ):
+            other.ask(sql)
+        connection = stack.enter_context(duckraft.connect(url))
+        start = connection.execute("SUBSCRIBE POSITION OF accounts, here, copied").fetchall()[0][1]
+        stop = threading.Event()
+        writer = threading.Thread(target=transfer, args=(url, stop))
+        writer.start()
+        try:
+            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * PATIENCE_S)
+            accounts = {one.new["id"]: one.new["n"] for one in next(subscription)}
+            follow(subscription, accounts, accounts[0] + 10)
+            subscription.close()
+            operator.fail_over(1)
+            (group,), *_ = other.ask("SELECT group_name FROM duckraft.groups")
+            other.ask(f"ALTER TABLE accounts SHARD BY HASH (id) ON GROUPS ({group})")
+            subscription = connection.subscribe("accounts", after=subscription.position)
+            follow(subscription, accounts, other.ask("SELECT n FROM accounts WHERE id = 0")[0][0] + 10)
+        finally:
+            stop.set()
+            writer.join()
+        final = dict(other.ask("FROM accounts"))
+        follow(subscription, accounts, final[0])
+        assert accounts == final
+
+        run(connection, "BEGIN", "INSERT INTO here VALUES (1)", "INSERT INTO copied VALUES (2)")
+        run(connection, "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'", "ALTER TABLE copied ADD b INTEGER")
+        subscription, changes = connection.subscribe("here", "copied", after=start), []
+        with pytest.raises(duckraft.ProgrammingError, match="copied have changed"):
+            changes.extend([brief(change) for change in one] for one in subscription)
+        assert [*filter(None, changes)] == [[("insert", (1,)), ("insert", (2,))]]
+        run(connection, "INSERT INTO copied VALUES (3, 4)")
+        assert told(connection, subscription.position_behind, "copied") == [[("insert", (3, 4))]]
         assert cluster.bugs() == []

@@ -171,7 +171,7 @@ def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command
     )
 
 
-_EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h")
+_EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h", "orders, shop.items")
 
 COMMANDS = (
     *(one for pair in map(_of_setting, OF_ARCHIVE.values(), _EXAMPLES) for one in pair),

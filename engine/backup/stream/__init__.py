@@ -1,7 +1,10 @@
-"""`SUBSCRIBE`: change data capture from the archived log.
+"""`SUBSCRIBE`: change data capture from the archived WAL.
 
-The log contains statements rather than rows, so each subscription replays it on a private copy of the database, at no
-cost to writers. `capture.py` records the rows that an operation may affect before it runs, and those rows plus the new
-ones afterwards. `netting.py` removes the unchanged ones. While the shard files do not reflect a table's state, as
-during an `ALTER` or a layout switch, `decoder.py` suspends capture for it and later compares it with a copy.
+A subscription reads one *feed* at a time, and `netting.py` turns its old and new rows into what the subscriber gets.
+
+- `captured.py` reads the rows that commits have logged for subscribed tables (`catalog/capture.py`). For distributed
+  tables it merges the logs of all replication groups (`logs.py`).
+- `copies.py` replays the WAL on a private copy of the database. That serves snapshots, positions from before a table
+  was captured, and DDL that rewrites rows. `replayed_rows.py` finds what each operation changes. While the shard files
+  do not reflect a table's state, `decoder.py` suspends that, and later compares the table with a copy.
 """

@@ -1,50 +1,62 @@
 """The private copy of a subscription: a base backup, brought to the position behind which changes are told.
 
 Promises: it lies among the database's temporary files, and is taken away when it is closed or cannot be made.
-Leaves to others: what the log means (`decoder.py`), how many there may be (`subscription.py`).
+Leaves to others: what the log means (`decoder.py`).
 """
 
 from __future__ import annotations
 
 import shutil
+import threading
 import time
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
 from ...archive.changes import Changes
 from ...archive.timeline import BaseBackup, Timeline
-from ...catalog.model import Table
+from ...catalog.model import Catalog, Table
 from ...catalog.uncommitted import Key
-from ...errors import NotSupportedError, OperationalError, ProgrammingError
+from ...errors import OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
-from ...lazy import dataclass
 from ...sql.subscribe import written
 from ...storage import duck, interruption
 from ..replaying import Replayed
 from . import positions
 from .decoder import Decoder
+from .feed import LOOK_S, Beginning, Decoded
+from .replayed_rows import rows_of
 from .rights import Subscriber
 
-LOOK_S = 0.25
-"""How often the archive is asked for more."""
+MOST = 8
+"""How many copies a database has at a time, on each node."""
 
 
-@dataclass(frozen=True, slots=True)
-class Beginning:
-    """after: the position behind which changes are told. is_exact: if not, a later one will do."""
+class _Places:
+    """Those that a database has for copies."""
 
-    after: int
-    is_exact: bool
-    with_snapshot: bool
+    def __init__(self, _gateway: Gateway) -> None:
+        self._free = threading.BoundedSemaphore(MOST)
+
+    @contextmanager
+    def taken(self) -> Iterator[None]:
+        """While one is. Raises OperationalError."""
+        if not self._free.acquire(blocking=False):
+            raise OperationalError(
+                f"too many subscriptions need a copy of the database: the limit is {MOST}",
+                sqlstate="53400",
+                hint="Retry when they have read their snapshots and caught up, or connect to another node.",
+                retryable=True,
+            )
+        try:
+            yield
+        finally:
+            self._free.release()
 
 
 class Copy:
-    """Open until `close`. Raises errors.Error.
-
-    decoder: ready to tell the changes behind `start`. tables: as they are defined there.
-    """
+    """Implements `Feed`. memory_bytes: what the copy may use."""
 
     def __init__(
         self, subscriber: Subscriber, timeline: Timeline, beginning: Beginning, memory_bytes: int
@@ -54,14 +66,36 @@ class Copy:
         self._beginning = beginning
         self._memory_bytes = memory_bytes
         with ExitStack() as stack:
+            stack.enter_context(subscriber.gateway.shared(_Places).taken())
             self.decoder = self._bring(stack)
             self.start = max(beginning.after, self.decoder.applied)
             self.tables = self._found()
             self.decoder.follow(self.tables)
             self._stack = stack.pop_all()
 
+    @property
+    def connection(self) -> duck.Connection:
+        return self.decoder.connection
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.decoder.catalog
+
+    @property
+    def position(self) -> int:
+        return self.decoder.position
+
+    @property
+    def time_us(self) -> int:
+        return self.decoder.time_us
+
+    def snapshot(self) -> list[str]:
+        return [rows_of(table) for table in self.tables]
+
+    def decode(self, limit: int | None) -> Decoded | None:
+        return self.decoder.decode(limit)
+
     def close(self) -> None:
-        """Take it away. Closing twice is fine."""
         with interruption.undisturbed():
             self._stack.close()
 
@@ -78,7 +112,7 @@ class Copy:
                     if decoder.position < beginning.after:
                         raise positions.ahead(text)
                     while not is_strict and not decoder.settle():
-                        self._wait()
+                        wait(self._subscriber.gateway, self._timeline)
                 if decoder.knows_rows:  # Else the backup was taken in the middle of a change of definitions.
                     stack.enter_context(attempt.pop_all())
                     return decoder
@@ -88,7 +122,7 @@ class Copy:
         """Those from which it may begin, the best first."""
         timeline, beginning = self._timeline, self._beginning
         while not (ids := timeline.base_ids()) and not beginning.is_exact:
-            self._wait()  # The first one is being taken.
+            wait(self._subscriber.gateway, timeline)  # The first one is being taken.
         bases = map(timeline.base, reversed(ids))
         return (base for base in bases if base.end <= beginning.after or not beginning.is_exact)
 
@@ -96,7 +130,7 @@ class Copy:
         scratch = self._subscriber.gateway.scratch.path
         path = scratch / f"subscription-{uuid.uuid4().hex}"
         stack.callback(shutil.rmtree, path, ignore_errors=True)
-        # With one thread DuckDB picks the same of several rows that are alike each time, which `capture.py` relies on.
+        # With one thread DuckDB picks the same of several rows that are alike each time, also for an older WAL.
         replayed = stack.enter_context(Replayed.open(self._timeline, base, path, 1, f"{self._memory_bytes}B"))
         changes = stack.enter_context(Changes(self._timeline, base.start, scratch))
         return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
@@ -107,19 +141,16 @@ class Copy:
             if table is None and key in decoder.catalog.grouped:
                 raise over_groups(key)
             if table is None:
-                text = positions.position_text(self._timeline.name, self.start)
-                raise ProgrammingError(
-                    f"table {shown_name(*key)} does not exist at position '{text}'",
-                    sqlstate="42P01",
-                    hint="Start with SUBSCRIBE TO … WITH SNAPSHOT.",
-                )
+                raise missing(key, positions.position_text(self._timeline.name, self.start))
         self._subscriber.check_past(decoder.catalog)
         return [table for table in decoder.tables if table is not None]
 
-    def _wait(self) -> None:
-        time.sleep(LOOK_S)
-        interruption.check()
-        check_timeline(self._subscriber.gateway, self._timeline)
+
+def wait(gateway: Gateway, timeline: Timeline) -> None:
+    """Return when it is worth asking the archive again. Raises errors.Error."""
+    time.sleep(LOOK_S)
+    interruption.check()
+    check_timeline(gateway, timeline)
 
 
 def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
@@ -132,11 +163,21 @@ def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
         )
 
 
-def over_groups(key: Key) -> NotSupportedError:
-    """That a table cannot be followed, since groups have its rows."""
-    return NotSupportedError(
-        f"SUBSCRIBE is not supported on distributed table {shown_name(*key)}",
-        hint="Each replication group has its own log. Subscribe only to tables that are stored on every node.",
+def missing(key: Key, position: str) -> ProgrammingError:
+    """That a table is not there where a subscription begins."""
+    return ProgrammingError(
+        f"table {shown_name(*key)} does not exist at position '{position}'",
+        sqlstate="42P01",
+        hint="Start with SUBSCRIBE TO … WITH SNAPSHOT.",
+    )
+
+
+def over_groups(key: Key) -> OperationalError:
+    """That a position in one log does not fit a table whose rows are in groups."""
+    return OperationalError(
+        f"table {shown_name(*key)} has become distributed, so its earlier positions no longer apply",
+        sqlstate="55000",
+        hint="Start over with SUBSCRIBE TO … WITH SNAPSHOT.",
     )
 
 

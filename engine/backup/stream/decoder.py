@@ -11,21 +11,23 @@ Leaves to others: where to begin, waiting for more (`subscription.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from enum import Enum, auto
 
 from ...archive.changes import CatalogChange, Change, Changes, Commit
 from ...archive.timeline import BaseBackup
 from ...catalog.model import REFERENCE_SHARD, Catalog, Table
 from ...catalog.uncommitted import Key, closed_tables
+from ...gateway.columns import stored
 from ...lazy import dataclass
 from ...shards.definitions import last_committed
-from ...sql.lexer import significant
 from ...storage import duck, interruption
 from ...types import quote_identifier
 from ..replaying import TOGETHER, TOGETHER_BYTES, Replayed, catalog_in
 from . import netting
-from .capture import Capture, Caught, rows_of, stored
+from .caught import Caught
+from .feed import Decoded, definition_of, is_changing
+from .replayed_rows import Replay, rows_of
 
 _CHECKPOINT_S = 60.0
 _CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
@@ -52,19 +54,6 @@ class _Watch:
     caught: Caught | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Decoded:
-    """Changes that were applied together.
-
-    queries: for each table, one for its rows, as `netting.changes` makes it; none if no table has any. redefined: a
-    table that the last change has left another one, or none; the rows of that change do not count then.
-    """
-
-    changes: Sequence[Change]
-    queries: Sequence[str]
-    redefined: Table | None = None
-
-
 class Decoder:
     """First `begin`, then `advance` or `settle`, then `follow`, then `decode` again and again.
 
@@ -74,7 +63,7 @@ class Decoder:
     def __init__(self, replayed: Replayed, changes: Changes, keys: Sequence[Key]) -> None:
         self._replayed = replayed
         self._changes = changes
-        self._capture = Capture(replayed.gateway)
+        self._replay = Replay(replayed.gateway)
         self._watches = [
             _Watch(key, f"temp.main.{quote_identifier(f'duckraft held {at}')}") for at, key in enumerate(keys)
         ]
@@ -89,7 +78,7 @@ class Decoder:
     @property
     def connection(self) -> duck.Connection:
         """On which its queries run."""
-        return self._capture.connection
+        return self._replay.connection
 
     @property
     def catalog(self) -> Catalog:
@@ -116,6 +105,11 @@ class Decoder:
         """Whether it can tell all changes behind its position."""
         return all(watch.hold is not _Hold.UNKNOWN for watch in self._watches)
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether no table is held."""
+        return all(watch.hold is _Hold.NONE for watch in self._watches)
+
     def begin(self, base: BaseBackup, *, copies: bool) -> None:
         """Go to the end of the base backup. copies: whether telling may have to begin while a table is held."""
         self._replayed.apply(iter(lambda: self._next(base.end), None))
@@ -133,7 +127,7 @@ class Decoder:
 
     def settle(self) -> bool:
         """Go on until no table is held; whether the archive goes so far."""
-        while any(watch.hold is not _Hold.NONE for watch in self._watches):
+        while not self.is_settled:
             change = self._next(None)
             if change is None:
                 return False
@@ -150,20 +144,20 @@ class Decoder:
                 if watch.hold is _Hold.COPIED
                 else rows_of(self._table(watch.key) or table)
             )
-            watch.caught = self._capture.begin(number, table, rows)
+            watch.caught = Caught(self.connection, number, table, rows)
 
     def decode(self, limit: int | None) -> Decoded | None:
         """Apply the next changes up to a position; None if there are none now. The last one's queries end here."""
         catches = [watch.caught for watch in self._watches if watch.caught is not None]
         for caught in catches:
-            self._capture.forget(caught)
+            caught.clear()
         self._checkpoint_if_due()
         changes = self._batch(limit)
         if not changes:
             return None
         commits = [change for change in changes if isinstance(change, Commit)]
         free = [one.caught for one in self._watches if one.caught is not None and one.hold is _Hold.NONE]
-        self._capture.run(commits, free)
+        self._replay.run(commits, free)
         self._unwritten_bytes += sum(commit.size_bytes for commit in commits)
         redefined = self._conclude(changes)
         if all(caught.is_empty for caught in catches):
@@ -192,7 +186,7 @@ class Decoder:
         """The next changes, of which only the last can begin or end a hold."""
         changes: list[Change] = []
         size_bytes = 0
-        is_held = any(watch.hold is not _Hold.NONE for watch in self._watches)
+        is_held = not self.is_settled
         while len(changes) < TOGETHER and size_bytes < TOGETHER_BYTES and (change := self._next(limit)):
             changes.append(change)
             # The commit that decides about a transaction's definitions is one of the reference shard.
@@ -227,7 +221,7 @@ class Decoder:
         if self._is_changing(coming, watch.key):
             watch.hold = _Hold.PLAIN if before is None else _Hold.COPIED if self._copies else _Hold.UNKNOWN
             if before is not None and self._copies:
-                self._capture.execute(f"CREATE TEMP TABLE {watch.copy} AS {rows_of(before)}")
+                self._replay.execute(f"CREATE TEMP TABLE {watch.copy} AS {rows_of(before)}")
         elif watch.key in coming.resharding.closed and before and after and before.layout != after.layout:
             # Not when it is closed: transactions that were under way commit until the switch.
             watch.hold = _Hold.PLAIN
@@ -241,14 +235,14 @@ class Decoder:
         hold, watch.hold = watch.hold, _Hold.NONE
         watch.table = after = self._table(watch.key)
         if caught is not None:
-            if after is None or _definition(after) != _definition(caught.table):
+            if after is None or definition_of(after) != definition_of(caught.table):
                 return before
-            caught.table, caught.conflicts = after, None
+            caught.table = after
             if hold is _Hold.COPIED:
-                self._capture.note(caught, number, -1, f"FROM {watch.copy}")
-                self._capture.note(caught, number, 1, rows_of(after))
+                caught.add(f"SELECT {number}, -1, * FROM {watch.copy}")
+                caught.add(f"SELECT {number}, 1, * FROM ({rows_of(after)})")
         if hold is _Hold.COPIED:
-            self._capture.execute(f"DROP TABLE {watch.copy}")
+            self._replay.execute(f"DROP TABLE {watch.copy}")
         return None
 
     def _table(self, key: Key) -> Table | None:
@@ -258,36 +252,15 @@ class Decoder:
     def _is_changing(self, catalog: Catalog, key: Key) -> bool:
         """Whether the shards may show of a table what is half done, or may be undone."""
         uncommitted = catalog.uncommitted
-        if uncommitted and key in closed_tables(catalog):
-            if last_committed(self.connection) != uncommitted.transaction:
-                return True
-        elif key in catalog.tables and catalog.table(*key) is None:
-            return True
-        return any(_may_change(sql, key[1]) for sql in _pending(catalog))
+        has_committed = (
+            uncommitted is not None
+            and key in closed_tables(catalog)
+            and last_committed(self.connection) == uncommitted.transaction
+        )
+        return is_changing(catalog, key, has_committed=has_committed)
 
     def _checkpoint_if_due(self) -> None:
         is_old = self._unwritten_bytes > 0 and time.monotonic() > self._written_at + _CHECKPOINT_S
         if is_old or self._unwritten_bytes > _CHECKPOINT_BYTES:
             self._replayed.checkpoint()
             self._unwritten_bytes, self._written_at = 0, time.monotonic()
-
-
-def _definition(table: Table) -> object:
-    """What a subscriber relies on."""
-    return table.columns, table.primary_key
-
-
-def _pending(catalog: Catalog) -> Iterator[str]:
-    for _, texts in catalog.pending.statements if catalog.pending else ():
-        yield from texts
-
-
-def _may_change(sql: str, name: str) -> bool:
-    """Whether a statement of a change of definitions may do something to the rows of a table of this folded name."""
-    lexemes = significant(sql)
-    words = [lexeme.upper for lexeme in lexemes]
-    is_about_index = words[:2] in (["CREATE", "INDEX"], ["CREATE", "UNIQUE"], ["DROP", "INDEX"])
-    is_about_default = words[0] == "ALTER" and "ALTER" in words[3:] and "TYPE" not in words  # Or NOT NULL.
-    if is_about_index or is_about_default or words[0] == "COMMENT":
-        return False
-    return any(lexeme.identifier.lower() == name for lexeme in lexemes)

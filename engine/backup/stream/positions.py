@@ -1,4 +1,7 @@
-"""Positions as subscribers keep them: a timeline's name and a place in its log. Those of one timeline sort as texts."""
+"""Positions as subscribers keep them: a timeline's name, and a place in its log or, after `t`, a commit time.
+
+Distributed tables are in several logs, so their positions are times. Those of one timeline and kind sort as texts.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,18 @@ import re
 
 from ...errors import OperationalError, ProgrammingError
 
-_POSITION = re.compile(r"(\d{8}T\d+-[0-9a-f]+)/(\d{16,20})")
+_POSITION = re.compile(r"(\d{8}T\d+-[0-9a-f]+)/t?(\d{16,20})")
 _ANEW = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
 
 
-def position_text(timeline: str, position: int) -> str:
+def position_text(timeline: str, position: int, *, is_time: bool = False) -> str:
     """The text for one."""
-    return f"{timeline}/{position:016}"
+    return f"{timeline}/{'t' * is_time}{position:016}"
+
+
+def is_time(text: str) -> bool:
+    """Whether the text of one has a time."""
+    return "/t" in text
 
 
 def parse_position(text: str, timeline: str) -> int:
@@ -41,6 +49,16 @@ def expired(text: str) -> OperationalError:
         f"position '{text}' has expired: the archive has no earlier base backup",
         sqlstate="72000",
         hint=f"{_ANEW} SHOW BACKUPS lists the recovery windows.",
+    )
+
+
+def uncaptured(table: str, text: str) -> OperationalError:
+    """That the log lacks the rows of a distributed table."""
+    return OperationalError(
+        f"the changes of table {table} after position '{text}' were not captured",
+        sqlstate="72000",
+        detail="archive_capture did not name the table, or a replication group was not archiving yet.",
+        hint=_ANEW,
     )
 
 

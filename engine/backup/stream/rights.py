@@ -32,8 +32,8 @@ class Subscriber:
         if (role := self._role()) is None:
             return
         for key in self.keys:
-            if self.gateway.catalog.table(*key) is None:
-                if then is not None and then.table(*key) is not None:
+            if self.gateway.catalog.listed_table(*key) is None:
+                if then is not None and then.listed_table(*key) is not None:
                     self._check_in(role, key, then)
             elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
                 raise denied_on(key, TableRight.SELECT)
@@ -44,8 +44,8 @@ class Subscriber:
             return
         settled = then if then.uncommitted is None else then.uncommitted.levels[0].before
         for key in self.keys:
-            known = settled if settled.table(*key) is not None else then
-            if known.table(*key) is not None:
+            known = settled if settled.listed_table(*key) is not None else then
+            if known.listed_table(*key) is not None:
                 self._check_in(role, key, known)
 
     def _role(self) -> str | None:

@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from functools import partial
 
+from ...archive.timeline import Timeline
+from ...catalog.capture import capture_setting, is_streamed, streamed_keys
 from ...catalog.uncommitted import Key
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
+from ...gateway.gateway import Gateway
 from ...results.result import LIVE, Result
 from ...running.context import Context
 from ...running.forwarding import forwarding
 from ...services.access_control import EMBEDDED
+from ...services.sessions import Client
+from ...sql.lexer import significant
 from ...sql.names import folded
 from ...sql.statement import Statement
-from ...sql.subscribe import ASK_POSITION, LEADING, parse_subscribe, written
+from ...sql.subscribe import ASK_POSITION, LEADING, Subscribe, parse_names, parse_subscribe, written
 from ...sql.target import name_of_target
-from ...types import Parameters, quote_identifier
+from ...types import Column, Parameters, quote_identifier
 from ..archiver import Archiver
-from .copies import Beginning, over_groups
-from .positions import parse_position, position_text
+from .copies import wait
+from .feed import Beginning
+from .positions import is_time, parse_position, position_text
 from .rights import Subscriber
 from .subscription import Subscription
 
@@ -31,9 +39,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
             hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
         )
     if statement.object_kind == "POSITION":
-        archiver = gateway.shared(Archiver)
-        name = archiver.timeline().name
-        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
+        return _position(context, statement)
     asked = parse_subscribe(statement.text, parameters)
     if context.connections.transactions.explicit is not None:
         raise ProgrammingError(
@@ -46,17 +52,83 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     subscriber = Subscriber(gateway, context.client, keys)
     subscriber.check()
     timeline = gateway.shared(Archiver).timeline()
-    given = None if asked.position is None else parse_position(asked.position, timeline.name)
-    now = _now(context, timeline.name) if given is None or asked.until_now else 0
-    beginning = Beginning(now if given is None else given, given is not None, asked.with_snapshot)
-    until = now if asked.until_now else None
-    source = Subscription(subscriber, timeline, beginning, until, as_texts=context.wants_arrow is not None)
+    beginning, until = _bounds(context, asked, keys, timeline)
+    ask_capture = partial(_ask_capture, gateway, keys)
+    source = Subscription(
+        subscriber, timeline, beginning, until, ask_capture, as_texts=context.wants_arrow is not None
+    )
     return Result(source.columns, LIVE, source=source, on_close=source.close)
 
 
-def _now(context: Context, timeline: str) -> int:
-    with closing(context.run(ASK_POSITION, None)) as result:
-        return parse_position(result.fetchall()[0][0], timeline)
+def _bounds(
+    context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
+) -> tuple[Beginning, int | None]:
+    """Where a subscription begins, and where it ends."""
+    gateway = context.gateway
+    given = None if asked.position is None else parse_position(asked.position, timeline.name)
+    is_distributed = any(key in gateway.catalog.grouped for key in keys)
+    by_time = is_distributed if asked.position is None else is_time(asked.position)
+    while given is None and not timeline.base_ids():
+        wait(gateway, timeline)  # The first one is being taken.
+    now = 0
+    if given is None or asked.until_now:
+        with closing(context.run(_asking(gateway, keys), None)) as result:
+            now = parse_position(result.fetchall()[0][by_time], timeline.name)
+    else:
+        _ask_capture(gateway, keys)
+    beginning = Beginning(now if given is None else given, given is not None, asked.with_snapshot, by_time)
+    return beginning, now if asked.until_now else None
+
+
+def _asking(gateway: Gateway, keys: Sequence[Key]) -> str:
+    """What has the primary capture those of some tables that exist, and tell the position."""
+    names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
+    return f"{ASK_POSITION} OF {', '.join(names)}"
+
+
+def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
+    if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
+        with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
+            session.execute(_asking(gateway, keys)).close()
+
+
+def _position(context: Context, statement: Statement) -> Result:
+    """SUBSCRIBE POSITION, on the primary."""
+    gateway = context.gateway
+    archiver = gateway.shared(Archiver)
+    name = archiver.timeline().name
+    if len(significant(statement.text)) < 3:
+        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
+    keys = [_key(context, one, is_past=False) for one in parse_names(statement.text, 3)]
+    Subscriber(gateway, context.client, keys).check()
+    is_distributed = any(key in gateway.catalog.grouped for key in keys)
+    _capture(gateway, keys, is_needed=is_distributed)
+    if is_distributed:
+        archiver.flush_groups()  # This node's clock then passes all their commits.
+    end = archiver.flush()
+    if is_distributed:
+        archiver.flush_groups()
+    row = position_text(name, end.last), position_text(name, end.until_us, is_time=True)
+    return Result((LEADING[0], Column("_distributed_position", "VARCHAR")), "SELECT", rows=[row], rowcount=1)
+
+
+def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
+    """Have these tables captured. Local ones can do without, if long transactions or older nodes are in the way."""
+
+    def with_them(setting: str) -> str:
+        kept = (key for key in streamed_keys(setting) if gateway.catalog.listed_table(*key))
+        return capture_setting({*kept, *keys})
+
+    can_capture = gateway.catalog.standby is None and (
+        is_needed or gateway.transactions.prepared.may_log_once()
+    )
+    while can_capture and not all(is_streamed(gateway.catalog, key) for key in keys):
+        try:
+            gateway.shared(Archiver).capture(with_them)
+        except LockTimeoutError:
+            if not is_needed:
+                return
+            wait(gateway, gateway.shared(Archiver).timeline())
 
 
 def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
@@ -68,9 +140,9 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
     key = (schema.lower(), last.lower())
     if gateway.is_elsewhere(meant) or (len(meant) == 1 and folded(last) in context.temporaries):
         raise _no_table(name)
-    if key in gateway.catalog.grouped:
-        raise over_groups(key)
-    if key not in gateway.catalog.tables and not (is_past and gateway.access.may_everything(context.client)):
+    if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
+        is_past and gateway.access.may_everything(context.client)
+    ):
         raise _no_table(name)
     return key
 

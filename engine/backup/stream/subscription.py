@@ -1,40 +1,41 @@
-"""One subscription: its rows come from a private copy, as they are asked for.
+"""One subscription: its rows come from a feed, as they are asked for.
 
-Promises: all work is done in the reader's thread, on the copy, so a slow reader holds nobody up. No row is given out
-without the right to read its table. Whatever ends it takes the copy away.
-Leaves to others: the statement (`statement.py`), making the copy (`copies.py`), what the log means (`decoder.py`).
+It reads captured rows where the log has them, and otherwise a private copy, until the log has them again.
+Promises: all work is done in the reader's thread, so a slow reader holds nobody up. No row is given out without the
+right to read its table. Whatever ends it takes the copy away.
+Leaves to others: the statement (`statement.py`), and the feeds (`captured.py`, `copies.py`).
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 from operator import itemgetter
 
 from ...archive.changes import Change, Commit
 from ...archive.timeline import Timeline, moment
+from ...catalog.capture import is_streamed
 from ...catalog.model import Table
-from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
-from ...gateway.gateway import Gateway
+from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...results.row_source import BATCH_ROWS
 from ...sql.subscribe import GOES_ON, LEADING, RowKind, written
 from ...storage import duck, interruption
 from ...storage.returning import texts
 from ...types import Column, Row
-from . import netting, positions
-from .capture import rows_of
-from .copies import LOOK_S, Beginning, Copy, check_timeline, over_groups, shown_name
-from .decoder import Decoded, Decoder
+from . import copies, netting, positions
+from .captured import CapturedFeed, UncapturedError
+from .copies import Copy, check_timeline, over_groups, shown_name
+from .feed import LOOK_S, Beginning, Decoded, Feed, definition_of, is_changing
 from .rights import Subscriber
 
-MOST = 8
-"""How many subscriptions a database has at a time, on each node."""
 PROGRESS_S = 10.0
 """How long no row may come."""
 
+_ASK_S = 10.0
+"""How often one that reads a copy asks again for its tables to be captured."""
 LEAST_MEMORY_BYTES = 256 << 20
 """Of a copy. It has more if that is less than its share of what the database has."""
 
@@ -42,33 +43,11 @@ _OUT_OF_MEMORY = "53200"
 _MEMORY = "SELECT system.main.parse_formatted_bytes(system.main.current_setting('memory_limit'))"
 
 
-class Places:
-    """Those that a database has for subscriptions: `gateway.shared(Places)`."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._free = threading.BoundedSemaphore(MOST)
-
-    @contextmanager
-    def taken(self) -> Iterator[None]:
-        """While one is. Raises OperationalError."""
-        if not self._free.acquire(blocking=False):
-            raise OperationalError(
-                f"too many subscriptions: the limit is {MOST}, because each keeps a copy of the database",
-                sqlstate="53400",
-                hint="Use one subscription for several tables, or connect to another node.",
-                retryable=True,
-            )
-        try:
-            yield
-        finally:
-            self._free.release()
-
-
 class Subscription:
     """A `RowSource` whose `fetchmany` waits until there is a row. Any thread may close it. Raises errors.Error.
 
     until: the position at which it ends; None for never. as_texts: moments and intervals come as texts, which have all
-    their values.
+    their values. ask_capture: has the primary capture the tables, if it can.
     """
 
     def __init__(
@@ -77,25 +56,26 @@ class Subscription:
         timeline: Timeline,
         beginning: Beginning,
         until: int | None,
+        ask_capture: Callable[[], None],
         *,
         as_texts: bool,
     ) -> None:
         self._subscriber = subscriber
         self._timeline = timeline
         self._until = until
+        self._ask_capture = ask_capture
+        self._is_time = beginning.is_time
+        self._uncaptured_until = 0
+        self._tables: list[Table] = []
         self._working = threading.RLock()
         self._woken = threading.Event()
         self._is_closed = False
         self._ready: list[Row] = []
         with subscriber.gateway.asking(about_rows=False) as connection:
             self._most_memory_bytes: int = duck.rows(connection, _MEMORY)[0][0]
-        self._memory_bytes = max(self._most_memory_bytes // MOST, LEAST_MEMORY_BYTES)
-        with ExitStack() as stack:
-            stack.enter_context(subscriber.gateway.shared(Places).taken())
-            self._copy = self._new_copy(beginning)
-            stack.callback(lambda: self._copy.close())
-            self._stack = stack.pop_all()
-        self._tables = self._copy.tables
+        self._memory_bytes = max(self._most_memory_bytes // copies.MOST, LEAST_MEMORY_BYTES)
+        self._feed = self._open(beginning)
+        self._tables = self._feed.tables
         self._names = [shown_name(table.schema, table.name) for table in self._tables]
         own = [
             Column(column.name if len(self._tables) == 1 else f"{name}.{written([column.name])}", column.type)
@@ -105,7 +85,7 @@ class Subscription:
         self.columns = (*LEADING, *own)
         types = as_texts and texts(own)
         self._types = [""] * len(own) if isinstance(types, bool) else types
-        self._batches = self._all_rows(with_snapshot=beginning.with_snapshot)
+        self._batches = self._all_rows(beginning)
 
     def fetchmany(self, size: int) -> list[Row]:
         """Up to `size` more rows; none at the end."""
@@ -137,13 +117,35 @@ class Subscription:
         while not self._working.acquire(timeout=0.01):
             self._wake()
         try:
-            self._stack.close()
+            self._feed.close()
         finally:
             self._working.release()
 
-    @property
-    def _decoder(self) -> Decoder:
-        return self._copy.decoder
+    # Its feeds.
+
+    def _open(self, beginning: Beginning) -> Feed:
+        is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
+        if self._is_time or is_due:
+            try:
+                return CapturedFeed(self._subscriber, self._timeline, beginning, self._tables)
+            except UncapturedError:
+                pass
+        return self._new_copy(beginning)
+
+    def _needs_no_copy(self) -> bool:
+        """Whether it reads a copy, though the log has all changes from here on."""
+        feed = self._feed
+        if (
+            not isinstance(feed, Copy)
+            or feed.position < self._uncaptured_until
+            or not feed.decoder.is_settled
+        ):
+            return False
+        catalog = feed.catalog
+        return all(
+            key in catalog.tables and is_streamed(catalog, key) and not is_changing(catalog, key)
+            for key in self._subscriber.keys
+        )
 
     # Its memory. DuckDB keeps there all that one UPDATE has changed, so the copy may need as much as the database had.
 
@@ -164,33 +166,47 @@ class Subscription:
 
     # Its rows.
 
-    def _all_rows(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
-        """Those of one copy and, if that runs out of memory between two transactions, those of another."""
+    def _all_rows(self, beginning: Beginning) -> Iterator[list[Row]]:
+        """Those of one feed after another. A copy that runs out of memory between two transactions is made anew."""
+        anew: Beginning | None = replace(beginning, after=self._feed.start, is_exact=True)
+        if not beginning.with_snapshot:
+            yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
         while True:
-            anew: Beginning | None = Beginning(self._copy.start, True, with_snapshot)
             try:
-                for rows in self._rows_of_copy(with_snapshot=with_snapshot):
+                for rows in self._rows_of_feed(with_snapshot=anew is not None and anew.with_snapshot):
                     position, _, _, table, *_ = rows[-1]
                     after = positions.parse_position(position, self._timeline.name)
                     anew = Beginning(after, True, False) if table is None else None
                     yield rows
+            except UncapturedError as error:
+                self._uncaptured_until, anew = error.position, Beginning(self._position, True, False)
             except Error as error:
-                if anew is None or not self._takes_more_after(error):
+                if anew is None or not isinstance(self._feed, Copy) or not self._takes_more_after(error):
                     raise
             else:
-                return
-            self._copy.close()
-            self._copy, with_snapshot = self._new_copy(anew), anew.with_snapshot
+                if self._is_over:
+                    return
+                anew = Beginning(self._position, True, False)
+            self._feed.close()
+            self._feed = self._open(anew)
 
-    def _rows_of_copy(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
-        decoder, until, told = self._decoder, self._until, self._copy.start
+    @property
+    def _position(self) -> int:
+        feed = self._feed
+        return max(feed.position if self._until is None else min(feed.position, self._until), feed.start)
+
+    @property
+    def _is_over(self) -> bool:
+        return self._until is not None and self._position >= self._until
+
+    def _rows_of_feed(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
+        """Up to the end, or until a copy is no longer needed."""
+        feed = self._feed
         if with_snapshot:
-            yield from self._snapshot(told)
-        else:
-            yield [self._mark(RowKind.PROGRESS, self._head(told, decoder.time_us))]
-        told_at = time.monotonic()
-        while True:
-            decoded = decoder.decode(until)
+            yield from self._snapshot()
+        told_at = asked_at = time.monotonic()
+        while self._is_over or not self._needs_no_copy():
+            decoded = feed.decode(self._until)
             if decoded is not None:
                 end = self._end_at(decoded)
                 for rows in self._transactions(decoded, len(decoded.changes) - (end is not None)):
@@ -198,22 +214,25 @@ class Subscription:
                     told_at = time.monotonic()
                 if end is not None:
                     raise end
-            position = max(decoder.position if until is None else min(decoder.position, until), told)
-            is_over = decoded is None and until is not None and position >= until
+            is_over = decoded is None and self._is_over
             if is_over or time.monotonic() >= told_at + PROGRESS_S:
-                yield [self._mark(RowKind.PROGRESS, self._head(position, decoder.time_us))]
+                yield [self._mark(RowKind.PROGRESS, self._head(self._position, feed.time_us))]
                 told_at = time.monotonic()
             if is_over:
                 return
+            if isinstance(feed, Copy) and time.monotonic() >= asked_at + _ASK_S:
+                self._ask_capture()
+                asked_at = time.monotonic()
             if decoded is None:
                 self._woken.wait(LOOK_S)
                 interruption.check()
                 check_timeline(self._subscriber.gateway, self._timeline)
             self._check()
 
-    def _snapshot(self, position: int) -> Iterator[list[Row]]:
-        head = self._head(position, self._decoder.time_us)
-        for rows in self._fetched([netting.snapshot(table, rows_of(table)) for table in self._copy.tables]):
+    def _snapshot(self) -> Iterator[list[Row]]:
+        feed = self._feed
+        head = self._head(feed.start, feed.time_us)
+        for rows in self._fetched([*map(netting.snapshot, feed.tables, feed.snapshot())]):
             yield [self._row(head, row) for row in rows]
         yield [self._mark(RowKind.COMMIT, head)]
 
@@ -233,7 +252,7 @@ class Subscription:
             yield [self._mark(RowKind.COMMIT, head)]
 
     def _fetched(self, queries: Sequence[str]) -> Iterator[list[Row]]:
-        connection = self._decoder.connection
+        connection = self._feed.connection
         duck.execute(connection, netting.side_by_side(self._tables, queries, self._types))
         return iter(lambda: duck.guarded(lambda: connection.fetchmany(BATCH_ROWS)), [])
 
@@ -251,7 +270,7 @@ class Subscription:
         return (*head, None, kind.value, *[None] * len(self._types))
 
     def _text(self, position: int) -> str:
-        return positions.position_text(self._timeline.name, position)
+        return positions.position_text(self._timeline.name, position, is_time=self._is_time)
 
     # What ends it.
 
@@ -262,7 +281,7 @@ class Subscription:
             return self._redefined(decoded.redefined, last.position)
         try:
             if not isinstance(last, Commit):
-                self._subscriber.check_past(self._decoder.catalog)
+                self._subscriber.check_past(self._feed.catalog)
         except Error as error:
             return error
         return None
@@ -270,26 +289,30 @@ class Subscription:
     def _redefined(self, table: Table, position: int) -> Error:
         name, catalog, text = (
             shown_name(table.schema, table.name),
-            self._decoder.catalog,
+            self._feed.catalog,
             self._text(position),
         )
-        if table.key in catalog.grouped:
+        if table.key in catalog.grouped and not self._is_time:
             return over_groups(table.key)
-        is_gone = catalog.table(*table.key) is None
+        now = catalog.listed_table(*table.key)
+        if now is None:
+            problem = f"table {name} was dropped or renamed"
+        elif self._is_time and definition_of(now) == definition_of(table):
+            problem = f"distributed table {name} was altered, or written by a transaction that ran DDL"
+        else:
+            problem = f"the columns or the key of table {name} have changed"
+        skipped = "those committed while it ran" if self._is_time else "the rows modified together with it"
         return ProgrammingError(
-            f"table {name} was dropped or renamed"
-            if is_gone
-            else f"the columns or the key of table {name} have changed",
-            sqlstate="42P01" if is_gone else "42P16",
-            detail=f"{GOES_ON}'{text}'. All earlier changes were delivered, but not the rows modified together with "
-            "it.",
+            problem,
+            sqlstate="42P01" if now is None else "42P16",
+            detail=f"{GOES_ON}'{text}'. All earlier changes were delivered, but not {skipped}.",
             hint=f"Resume with SUBSCRIBE TO … FROM '{text}'. Add WITH SNAPSHOT if you need those rows.",
         )
 
     def _check(self) -> None:
         interruption.check()
         self._check_open()
-        self._subscriber.check(self._decoder.catalog)
+        self._subscriber.check(self._feed.catalog)
 
     def _check_open(self) -> None:
         if self._is_closed:
@@ -299,4 +322,4 @@ class Subscription:
 
     def _wake(self) -> None:
         self._woken.set()
-        duck.interrupt(self._decoder.connection)
+        duck.interrupt(self._feed.connection)

@@ -17,11 +17,11 @@ from weakref import WeakKeyDictionary
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...pg_catalog.contents import HOME
 from ...running.context import Context
 from ...running.describing import parameter_count, types_of_places
-from ...running.dml.columns import insertable_columns
 from ...sql.insert import parse_insert
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import name_at

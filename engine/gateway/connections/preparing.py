@@ -12,9 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
+from ...groups.names import PREFIX
 from ...storage import interruption
-from ...storage.operations import RUN_PREPARED, apply, decode, joined
+from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, apply, decode, joined
 from ...transactions import prepared as stored
 from ...transactions.pinned_parts import Bodies
 from ...transactions.prepared import Head, Owner, Prepared
@@ -140,6 +142,9 @@ class Preparing:
     def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> None:
         own = self._transactions
         registry = own.shared.prepared
+        # A change stream finds the parts of a distributed transaction by its name.
+        is_marked = commits and head.name.startswith(PREFIX) and own.shared.has_subscribers()
+        marks = [Operation(CAPTURED, [*PREPARED_TABLE, [(-1, head.name)]])] if is_marked else []
         with self._pinned(head) as pinned, own.changing("", waits=False) as ending:
             ending.on_committed = partial(registry.end, prepared)
             ending.modes = {*head.modes, stored.ON_MOST_NODES}
@@ -149,11 +154,14 @@ class Preparing:
                 ending.locked = head.changes
             if prepared.write_sets is not None:
                 ending.write_sets = stored.ending_rows(head, prepared.write_sets if commits else {})
+                ending.write_sets[head.home].captured += marks
             else:
                 with own.atomic(sorted({*head.stored_on, *(head.shards if commits else ())})) as writers:
                     if commits:
                         self._apply(head, writers, pinned)
                     stored.erase(head, writers)
+                    for mark in marks:
+                        writers[head.home].record(mark)
             registry.check(prepared)
 
     @contextmanager
@@ -178,14 +186,18 @@ class Preparing:
             for parts in head.references:
                 writers[parts.shard].record(parts.directive(RUN_PREPARED))
         settings = self._transactions.deviating()
+        # Captured rows are logged again with this commit: a subscriber may not have the earlier WAL.
+        captures = any(CAPTURED in parts.summary for parts in head.references)
         for number, body in stored.operations(
-            head, writers, unstaged if by_reference else head.shards, pinned
+            head, writers, unstaged if by_reference and not captures else head.shards, pinned
         ):
-            for operation in joined(decode(body)) if head.references else decode(body):
+            operations = decode(body)
+            captured = [one for one in operations if one.sql == CAPTURED]
+            for operation in [*joined(operations), *captured] if head.references else operations:
                 interruption.check()
                 if number in unstaged:
                     apply(writers[number].connection, operation, settings)
-                if not by_reference:
+                if not by_reference or operation.sql == CAPTURED:
                     writers[number].record(operation)
 
 

@@ -54,7 +54,7 @@ from .rebuilt import rebuilt
 from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
-from .table_options import check_keeps_ttl_column, set_options, sets_options
+from .table_options import check_keeps_ttl_column, set_options, set_view_options, sets_options
 
 _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
 """Common types to which a shard key is refused at once. Any other is, after the shards have tried it."""
@@ -70,6 +70,9 @@ def alter(context: Context, sql: str) -> Result:
     if kind == "SEQUENCE":
         return alter_sequence(gateway, connections, text)
     table = gateway.find_listed(name)
+    if table is None and kind == "VIEW" and sets_options(action_of(sql)) and (view := _view(gateway, name)):
+        set_view_options(context, view, sql, action_of(sql))
+        return Result((), "ALTER VIEW")
     if table is None:
         return _alter_other(gateway, connections, text, name)
     if kind != "TABLE":
@@ -106,9 +109,9 @@ def check_alter(context: Context, sql: str) -> None:
 
 
 def action_of(sql: str) -> list[Lexeme]:
-    """What follows the table's name in an ALTER TABLE; nothing for other statements."""
+    """What follows the name in an ALTER TABLE or VIEW; nothing for other statements."""
     lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
-    is_alter = [lexeme.upper for lexeme in lexemes[:2]] == ["ALTER", "TABLE"]
+    is_alter = [lexeme.upper for lexeme in lexemes[:2]] in (["ALTER", "TABLE"], ["ALTER", "VIEW"])
     found = name_at(lexemes, start_of_target(lexemes)) if is_alter else None
     return [] if found is None else lexemes[found[1] :]
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
+from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...participants.logged_rows import logged_rows
@@ -22,7 +23,6 @@ from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME
 from ...storage.settings import Settings
 from ...types import quote_identifier
-from ..dml.columns import insertable_columns
 from ..dml.identity import Identity, identity_of, matched, old_name
 from ..dml.volatility import unsteady_call
 

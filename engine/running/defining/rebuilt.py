@@ -18,6 +18,7 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import Error, ProgrammingError
+from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
 from ...lazy import dataclass
@@ -27,7 +28,6 @@ from ...sql.lexer import Lexeme, significant
 from ...sql.names import folded
 from ...sql.sequences import on_shards
 from ...types import quote_identifier, quote_string
-from ..dml.columns import insertable_columns
 from ..dml.volatility import unsteady_call
 from .added_unique import item_added
 

@@ -6,11 +6,12 @@ Leaves to others: acting on the options (`running/materialized.py`, `running/job
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog, Definition, Table
 from ...catalog.table_options import TableOptions
 from ...errors import DataError, ProgrammingError
 from ...gateway.gateway import Gateway
@@ -23,11 +24,10 @@ from ..context import Context
 from ..permitting import permission
 
 _NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
-_USAGE = f"ALTER TABLE name {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(_NAMES)}"
 
 
 def sets_options(action: Sequence[Lexeme]) -> bool:
-    """Whether this follows the name in an ALTER TABLE."""
+    """Whether this follows the name in an ALTER TABLE or VIEW."""
     return len(action) > 1 and action[0].upper in ("SET", "RESET") and action[1].text == "("
 
 
@@ -35,17 +35,15 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     """Run such a statement."""
     gateway = context.gateway
     before = gateway.catalog.options.get(table.key, TableOptions())
-    changes = _parse(sql, action)
+    changes = _parse(sql, action, _NAMES)
     if changes.get("ttl") == "":
         changes.setdefault("ttl_column", "")
     settings: dict[str, Any] = before.settings | changes
-    populated = settings.pop("populated", "").lower() or "true"
-    if populated not in ("true", "false"):
-        raise ProgrammingError("populated requires a Boolean value", sqlstate="22023")
+    is_populated = _boolean("populated", settings.pop("populated", "") or "true")
     is_trusted = gateway.access.may_everything(context.client) and (
         before.is_trusted or "query" in changes or not before.query
     )
-    options = TableOptions(**settings, is_populated=populated == "true", is_trusted=is_trusted)
+    options = TableOptions(**settings, is_populated=is_populated, is_trusted=is_trusted)
     _check_combination(gateway.catalog, table, options)
     if options.ttl:
         _check_ttl_column(table, options.ttl_column)
@@ -55,8 +53,30 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     if changes.get("query"):
         check_is_query(options.query)
         permission.check(context, Statement(options.query))
-    others = {key: one for key, one in gateway.catalog.options.items() if key != table.key}
-    kept = others | ({table.key: options} if options.settings else {})
+    _publish(gateway, table.key, options)
+
+
+def set_view_options(context: Context, view: Definition, sql: str, action: Sequence[Lexeme]) -> None:
+    """Run `ALTER VIEW … SET (incremental = true)`, or its RESET."""
+    options = TableOptions()
+    if _boolean("incremental", _parse(sql, action, ("incremental",))["incremental"] or "false"):
+        from ..incremental.definition import analyze, query_of  # Late: few databases have such views.
+
+        permission.check(context, Statement(query_of(view)))
+        analyze(context.gateway, view)
+        options = TableOptions(built_with=json.dumps(context.connections.transactions.deviating()))
+    _publish(context.gateway, view.key[1:], options)
+
+
+def _boolean(name: str, text: str) -> bool:
+    if text.lower() not in ("true", "false"):
+        raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
+    return text.lower() == "true"
+
+
+def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> None:
+    others = {other: one for other, one in gateway.catalog.options.items() if other != key}
+    kept = others | ({key: options} if options.settings else {})
     gateway.catalogs.publish(replace(gateway.catalog.next_version(), options=kept))
 
 
@@ -92,16 +112,17 @@ def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) 
         )
 
 
-def _parse(sql: str, action: Sequence[Lexeme]) -> dict[str, str]:
+def _parse(sql: str, action: Sequence[Lexeme], names: Sequence[str]) -> dict[str, str]:
     """The new values by name; empty for those that are reset."""
-    words = Words(sql, _USAGE)
+    usage = f"ALTER … {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(names)}"
+    words = Words(sql, usage)
     words.index = words.lexemes.index(action[0]) + 2
     changes: dict[str, str] = {}
     while not changes or words.take(","):
         position, name = words.position, words.name().lower()
-        if name not in _NAMES:
+        if name not in names:
             raise ProgrammingError(
-                f'unrecognized parameter "{name}"', sqlstate="22023", hint=_USAGE, position=position
+                f'unrecognized parameter "{name}"', sqlstate="22023", hint=usage, position=position
             )
         changes[name] = ""
         if action[0].upper == "SET":

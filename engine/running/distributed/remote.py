@@ -173,7 +173,8 @@ class RemoteParticipant:
             results = [self._run(group, sql, parameters, returning=returning) for group in groups]
         return results[0]
 
-    def loader(self, write: Write, chunk_bytes: int) -> Loader:
+    @contextmanager
+    def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
         del chunk_bytes  # Rows are sent as they come.
         self._lock_targets()
         for group in self._loaded_groups(write.table):
@@ -191,7 +192,7 @@ class RemoteParticipant:
                 self._sessions.note_write(group)
             return count
 
-        return load
+        yield load
 
     def placement(self, table: Table) -> str:
         if not table.shard_key:

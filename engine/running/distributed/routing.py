@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...gateway.columns import described_columns
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.declared_types import as_duckdb
@@ -17,7 +18,6 @@ from ...sql.insert import parse_copy, parse_insert
 from ...sql.several import restarts_identity
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
-from ..dml.columns import described_columns
 from ..dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
 from ..forwarding.destination import DEFINITIONS
 from .connections.home import is_primary

@@ -15,6 +15,7 @@ from dataclasses import field, replace
 
 from ...catalog.model import Table
 from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
+from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
 from ...gateway.composed import Composed, check, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -29,7 +30,6 @@ from ...sql.reader import Piece
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .bare_names import with_qualifiers
-from .columns import Described, Insertable, column_of, described_columns, stand_in
 from .identity import SEEN, Identity, identity_of, old_name
 from .job import no_shard
 from .name_capture import with_whole_rows

@@ -15,6 +15,7 @@ from dataclasses import replace
 from ...catalog.model import Table
 from ...constraints.kept import Key, key_of
 from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.columns import Insertable, insertable_columns
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -27,7 +28,6 @@ from ...sql.lexer import significant
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .columns import Insertable, insertable_columns
 from .duplicate_keys import repeated_rows, tell_repeated
 from .job import without_returning
 from .keys.conflicts import keep_first

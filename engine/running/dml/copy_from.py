@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
+from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
 from ...gateway.composed import Composed, at_position, check, numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -18,7 +19,6 @@ from ...sql.lexer import Kind, significant
 from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier, quote_string
-from .columns import Described, Insertable, column_of, described_columns, stand_in
 from .given_rows import with_defaults
 from .insert import load_all
 from .job import Load

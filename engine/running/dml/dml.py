@@ -18,6 +18,7 @@ from ...catalog.grouped import is_beside
 from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
+from ...gateway.columns import drawing_defaults
 from ...gateway.composed import Composed, check, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -46,7 +47,6 @@ from ...sql.several import on_one, truncated_names
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters
-from .columns import drawing_defaults
 from .computed_rows import Target, change_rows, target_of
 from .copy_from import run_copy
 from .insert import run_insert, values_shard

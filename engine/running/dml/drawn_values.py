@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from ...errors import Error
+from ...gateway.columns import Described, Insertable, described_columns
 from ...lazy import dataclass
 from ...sql.classify import StatementKind
 from ...sql.insert import InsertParts, parse_insert
@@ -22,7 +23,6 @@ from ...sql.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 from ..context import Context
-from .columns import Described, Insertable, described_columns
 
 Drawn = tuple[str, str]
 """An expression that draws, and the type of the column that gets its value."""

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from ...catalog.model import Table
+from ...gateway.columns import Insertable, column_of, insertable_columns
 from ...gateway.composed import Composed, at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...results.result import columns_of
@@ -19,7 +20,6 @@ from ...sql.parameters import parameters_in
 from ...sql.reader import Reader
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier
-from .columns import Insertable, column_of, insertable_columns
 
 STAGING = "__duckraft_staging"
 

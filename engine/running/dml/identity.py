@@ -8,11 +8,11 @@ under a collation, are told apart.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from ...catalog.model import Table
 from ...gateway.collations import Collations
+from ...gateway.columns import equal_is_same
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...participants.interface import ROW
@@ -23,11 +23,6 @@ SEEN = '"duckraft seen"'
 """The staged column with the number under which the gateway has seen a row."""
 
 _OCCURRENCE = '"duckraft occurrence"'
-_EQUAL_IS_SAME = re.compile(
-    r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|BLOB|BIGNUM|BIT|UUID|DATE|TIME"
-    r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|ENUM\(.*\)",
-    re.DOTALL,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +57,7 @@ def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) ->
     collated = Collations(gateway.asking).has(table)
     key = set(keys[0]) if keys else set()
     columns = tuple(column for column in insertable if column.name in key)
-    if columns and all(_is_plain(column, collated) for column in columns):
+    if columns and all(equal_is_same(column.type, is_collated=collated) for column in columns):
         return Identity(columns, unique=True, collated=collated)
     return Identity(tuple(insertable), unique=False, collated=collated)
 
@@ -94,7 +89,8 @@ def _located(identity: Identity, source: str, target: str, changing: str) -> str
     """
     values = _Values.of(identity)
     is_other = f"here.{ROW} NOT IN (SELECT {SEEN} FROM given WHERE {SEEN} IS NOT NULL)"
-    orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", "")
+    # Among rows that are alike, the same ones are picked each time: change capture looks them up in advance.
+    orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", f"here.{ROW}")
     given = _numbered(
         "given", f"{source} given", [changing, *values.given_equal, *values.given_exact], orders[0]
     )
@@ -114,7 +110,9 @@ def _located(identity: Identity, source: str, target: str, changing: str) -> str
     # DuckDB's UPDATE may leave 0.0 where -0.0 was to be written, as it takes them for equal, and on a copy it may not:
     # what is not found to the last bit is a row that is equal.
     lost = _numbered("given", f"(SELECT * EXCLUDE ({_OCCURRENCE}) FROM found) given", values.given_equal)
-    free = _numbered("here", f"(SELECT * EXCLUDE ({_OCCURRENCE}) FROM here) here", values.here_equal)
+    free = _numbered(
+        "here", f"(SELECT * EXCLUDE ({_OCCURRENCE}) FROM here) here", values.here_equal, f"here.{ROW}"
+    )
     return (
         f"{ctes} found AS MATERIALIZED ({found}),"
         f" lost AS ({lost} WHERE {ROW} IS NULL AND {changing}),"
@@ -141,7 +139,7 @@ class _Values:
             given, here = f"given.{old_name(column.name)}", f"here.{quote_identifier(column.name)}"
             if column.type == "VARCHAR" and identity.collated:
                 given, here = f"system.main.encode({given})", f"system.main.encode({here})"
-            elif not _is_plain(column, identity.collated):
+            elif not equal_is_same(column.type, is_collated=identity.collated):
                 values.given_exact.append(f"system.main.encode(CAST({given} AS VARCHAR))")
                 values.here_exact.append(f"system.main.encode(CAST({here} AS VARCHAR))")
             values.given_equal.append(given)
@@ -168,10 +166,3 @@ def _numbered(name: str, relation: str, values: Sequence[str], order: str = "") 
     ordered = f" ORDER BY {order}" if order else ""
     occurrence = f"system.main.row_number() OVER (PARTITION BY {', '.join(values)}{ordered}) AS {_OCCURRENCE}"
     return f"SELECT {name}.*, {occurrence} FROM {relation}"
-
-
-def _is_plain(column: Column, collated: bool) -> bool:
-    """Whether equal values of a column are the same."""
-    if column.type == "VARCHAR":
-        return not collated
-    return bool(_EQUAL_IS_SAME.fullmatch(column.type))

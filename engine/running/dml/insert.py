@@ -16,6 +16,7 @@ from dataclasses import replace
 from sqlglot import exp
 
 from ...catalog.model import Table
+from ...gateway.columns import drawing_defaults, insertable_columns
 from ...gateway.composed import Composed, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -32,7 +33,6 @@ from ...sql.parameters import check_parameters
 from ...sql.sequences import draws
 from ...types import Column, Parameters, quote_identifier
 from ..reading.memory import room_for
-from .columns import drawing_defaults, insertable_columns
 from .conflict import (
     as_update,
     check_repeated,

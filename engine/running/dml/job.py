@@ -11,6 +11,7 @@ from typing import Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
+from ...gateway.columns import column_of
 from ...lazy import dataclass
 from ...participants.interface import Write
 from ...participants.placed_rows import shard_sql
@@ -18,7 +19,6 @@ from ...sharding.values import sql_literal
 from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant
 from ...types import Column, Parameters, Row, quote_identifier
-from .columns import column_of
 from .returning_order import hash_of
 
 SHARD = "__duckraft_shard"

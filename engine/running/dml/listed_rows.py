@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...gateway.columns import insertable_columns
 from ...results.result import Result
 from ...sql.insert import parse_insert
 from ...sql.listed import LONG, Listed, first_row
@@ -16,7 +17,6 @@ from ...storage.rows import HANDED_IN
 from ...types import quote_identifier
 from ..context import Context
 from . import temporary
-from .columns import insertable_columns
 from .uploaded_rows import handed_in
 
 if TYPE_CHECKING:

@@ -66,17 +66,17 @@ def load(connections: SessionConnections, participant: Participant, job: Load) -
     failed = threading.Event()
     shards = range(len(job.table.placements))
     batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(shards))
-    loader = participant.loader(job.write, chunk_bytes)
-    # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
-    placement = None if job.keeps_first else participant.placement(job.table)
-    lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
-    with connections.snapshots.one_moment(), ExitStack() as order:
-        instance = connections.instance
-        give_up_order = (
-            (lambda: None) if job.keeps_first else lambda: order.enter_context(duck.unordered(instance))
-        )
-        _feed(_pieces(connections, job, placement, batch_bytes), lanes, failed, give_up_order)
-    _check(lanes.values())
+    with participant.loader(job.write, chunk_bytes) as loader:
+        # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
+        placement = None if job.keeps_first else participant.placement(job.table)
+        lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
+        with connections.snapshots.one_moment(), ExitStack() as order:
+            instance = connections.instance
+            give_up_order = (
+                (lambda: None) if job.keeps_first else lambda: order.enter_context(duck.unordered(instance))
+            )
+            _feed(_pieces(connections, job, placement, batch_bytes), lanes, failed, give_up_order)
+        _check(lanes.values())
     return Loaded(
         sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost(reader) for lane in lanes.values())
     )

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ...catalog.model import Table
+from ...gateway.columns import Insertable, insertable_columns
 from ...gateway.gateway import Gateway
 from ...sql.determinism import is_replayable, is_replayable_expression, without_instants
 from ...sql.insert import parse_insert
 from ...sql.lexer import significant
-from .columns import Insertable, insertable_columns
 
 
 def own_names(gateway: Gateway) -> frozenset[str]:

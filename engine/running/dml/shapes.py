@@ -16,6 +16,7 @@ from functools import lru_cache, partial
 
 from ...catalog.model import Table
 from ...constraints.kept import KeptKeys, TableKeys
+from ...gateway.columns import insertable_columns
 from ...gateway.connections.locked_rows import PinnedKey
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
@@ -27,7 +28,6 @@ from ...sql.insert import parse_insert
 from ...sql.lexer import Kind, significant
 from ...sql.statement import Statement
 from ...types import Parameters
-from .columns import insertable_columns
 from .dml import planned_change
 from .events import has_triggers
 from .insert import mixes_up, pinned_values

@@ -16,6 +16,7 @@ from typing import TypeAlias
 
 from ...catalog.model import Table
 from ...errors import invariant
+from ...gateway.columns import column_of
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...lazy import dataclass
@@ -28,7 +29,6 @@ from ...sql.lexer import significant
 from ...sql.reader import Piece
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier, quote_string
-from .columns import column_of
 from .identity import Identity, matched, old_name
 
 STEP = '"duckraft step"'

@@ -160,6 +160,8 @@ class Destinations:
             return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
         if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
             return Destination.PRIMARY  # Which alone sends to the archive.
+        if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
+            return Destination.PRIMARY  # A compaction must not read stale rows.
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archiving import ArchiveSettings
-from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.replication.failures import not_primary
@@ -76,7 +76,10 @@ def turn_off(guest: Guest) -> None:
 
 def _ask(guest: Guest, wish: Wish) -> Any:
     ends_at = time.monotonic() + (math.inf if wish.backs_up else wish.flush_s + _ANSWER_S)
-    request = json.dumps({**asdict(wish), "id": guest.group.id}).encode()
+    fields = {**asdict(wish), "id": guest.group.id}
+    if not wish.settings.capture:
+        del fields["settings"]["capture"]  # Earlier releases do not know it.
+    request = json.dumps(fields).encode()
     with closing(guest.ask(_SERVICE, request, _ANSWER_S)) as pieces:
         while not (answer := next(pieces)):
             interruption.check()
@@ -149,9 +152,14 @@ class GroupArchiving:
         CLOCK.pass_by(wish.until_us)
         self._reached_us = wish.reached_us
         wanted = asdict(replace(home, location=location))
-        del wanted["timeline"]
-        self._configure(gateway, wanted)
+        del wanted["timeline"], wanted["capture"]
         archiver = archiver_of(gateway)
+        if home.capture != gateway.catalog.archive.capture:
+            with suppress(
+                LockTimeoutError
+            ):  # It is asked again. Subscriptions wait until its log shows the setting.
+                archiver.capture(lambda _: home.capture)
+        self._configure(gateway, wanted)
         if wish.backs_up:
             archiver.back_up(is_whole=wish.is_whole)
         if archiver.status().until_us < wish.until_us:

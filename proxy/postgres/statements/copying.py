@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, ProgrammingError
+from duckraft.engine.gateway.columns import insertable_columns
 from duckraft.engine.results.result import Result
-from duckraft.engine.running.dml.columns import insertable_columns
 from duckraft.engine.running.dml.point.plans import PointPlans
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN

@@ -12,13 +12,13 @@ from sqlglot import exp
 
 from ....catalog.model import Table
 from ....constraints.kept import Key, Value
+from ....gateway.columns import insertable_columns
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
 from ....sql.insert import InsertParts
 from ....types import Parameters
-from ..columns import insertable_columns
 from ..pinned_keys import MOST_KEYS
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from ....catalog.model import Catalog
@@ -28,7 +28,7 @@ from ....storage.settings import without_time
 from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import INEXACT, page_of
 from ....transactions.transaction import State, Transaction
-from ....transactions.write_set import UNKNOWN, WriteSet
+from ....transactions.write_set import UNKNOWN
 from ....types import Parameters, Row
 from ... import derived_tables
 from ...context import Context
@@ -53,8 +53,8 @@ _MISSES_PER_SHARD = 2
 _KEY_SET = re.compile(r"(?i)\b(?:between|in)\b")
 _MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
 
-_Write = tuple[int, Key, Row | None, Iterable[int] | None]
-"""A shard, and the arguments of `WriteSet.put`."""
+_Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
+"""A shard, a key, the old row, the new one, and the positions that an update sets."""
 
 
 def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
@@ -352,10 +352,11 @@ class _Execution:
             raise UnsupportedError
 
     def _put(self, transaction: Transaction, writes: list[_Write]) -> None:
-        for number, key, row, changed in writes:
-            if number not in transaction.write_sets:
-                transaction.write_sets[number] = WriteSet()
-            transaction.write_sets[number].put(self._plan.table.layout, key, row, changed)
+        table = self._plan.table
+        for number, key, old, new, changed in writes:
+            transaction.write_set(number).put(table.layout, key, new, changed)
+            if table.capture is not None:
+                table.capture.put(transaction, number, old, new, changed)
 
     def _result(self, rows: list[Row]) -> Result:
         plan = self._plan
@@ -388,13 +389,13 @@ class _Execution:
             key = row[:width]
             old = self._lookup(transaction, number, key) if key else None
             if (change := self._change(bindings[0], old, row)) is not None:
-                writes.append((number, key, *change))
+                writes.append((number, key, old, *change))
                 rows.append(change[0] or old or row)
         return writes, rows
 
     def _change(
         self, arguments: Arguments, old: Row | None, given: Row
-    ) -> tuple[Row | None, Iterable[int] | None] | None:
+    ) -> tuple[Row | None, Collection[int] | None] | None:
         """The new row and the positions that were set, as `WriteSet.put` takes them; None if nothing changes."""
         plan = self._plan
         if old is None and plan.verb == "INSERT" and not plan.resolves_conflicts:

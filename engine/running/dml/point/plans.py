@@ -75,6 +75,8 @@ class PointPlans:
             return "it is nested too deeply"
         if plan.verb == "SELECT":
             return plan
+        if plan.table.capture is not None and not plan.table.capture.is_possible:
+            return "a column whose changes are captured has a type that only DuckDB can hold"
         statement = Statement(with_literals(shape, literals))
         if has_triggers(self._gateway, statement):
             return "it fires a trigger"

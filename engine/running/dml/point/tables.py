@@ -7,8 +7,10 @@ from typing import Any
 
 from sqlglot import exp
 
+from ....catalog.capture import capture_of
 from ....catalog.model import Table
 from ....errors import NoShardError
+from ....gateway.columns import described_columns
 from ....gateway.connections.locked_rows import PinnedKey
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
@@ -24,8 +26,8 @@ from ....sql.names import folded
 from ....sql.references import Sort, references
 from ....transactions.write_set import RowLayout
 from ....types import Column, Row, quote_identifier
-from ..columns import described_columns
 from ..targets import WriteTargets
+from .capture import PointCapture
 from .expressions import FUNCTIONS, Compiler, Evaluate
 from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
 
@@ -48,6 +50,7 @@ class PointTable:
     checks: tuple[Evaluate, ...]
     defaults: Mapping[str, str]
     takes_inserts: bool
+    capture: PointCapture | None
 
     def check(self, row: Row) -> None:
         """Raise UnsupportedError unless the table takes a row."""
@@ -111,6 +114,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
     is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
     defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
+    capture = capture_of(gateway.catalog, table)
     return PointTable(
         table,
         RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact),
@@ -125,6 +129,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             one in columns or (one.name.lower() in nullable and one.name not in defaults)
             for one in table.columns
         ),
+        None if capture is None else PointCapture(table, columns, capture),
     )
 
 

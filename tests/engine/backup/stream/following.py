@@ -25,9 +25,10 @@ def run(connection: Connection, *statements: str) -> None:
         connection.execute(sql)
 
 
-def now(connection: Connection) -> str:
-    """The position behind all that is committed."""
-    return connection.execute("SUBSCRIBE POSITION").fetchall()[0][0]
+def now(connection: Connection, *captured: str) -> str:
+    """The position behind all that is committed. captured: tables whose rows are logged from there on."""
+    tables = f" OF {', '.join(captured)}" if captured else ""
+    return connection.execute(f"SUBSCRIBE POSITION{tables}").fetchall()[0][0]
 
 
 def told(connection: Connection, after: str, *tables: str) -> list[list[tuple]]:

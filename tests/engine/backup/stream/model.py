@@ -26,7 +26,7 @@ _NEGATIVE_ZERO = re.compile(r"-0\.0\b")
 """DuckDB's UPDATE may leave 0.0 where this was to be written, and on a copy it may not."""
 
 
-def check(seed: int, folder: Path, steps: int = 60) -> int:
+def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False) -> int:
     """One round. Returns how many states were compared."""
     random = Random(seed)
     workload = Workload(random, random.choice((1, 2, 3)))
@@ -36,7 +36,8 @@ def check(seed: int, folder: Path, steps: int = 60) -> int:
         session = database.session()
         for sql in (*definitions(workload.tables), f"SET GLOBAL archive = '{folder / 'archive'}'"):
             session.execute(sql).close()
-        start = session.execute("SUBSCRIBE POSITION").fetchall()[0][0]
+        captured = f" OF {', '.join(names)}" * is_captured
+        start = session.execute(f"SUBSCRIBE POSITION{captured}").fetchall()[0][0]
         states = [_state(database, names)]
         for _ in range(steps):
             if random.random() < 0.02:
@@ -139,4 +140,5 @@ if __name__ == "__main__":
     first, count = map(int, sys.argv[1:])
     for number in range(first, first + count):
         with TemporaryDirectory(prefix="duckraft-stream-") as temporary:
-            sys.stdout.write(f"seed {number}: {check(number, Path(temporary))} states\n")
+            states = check(number, Path(temporary), is_captured=number % 4 > 0)
+            sys.stdout.write(f"seed {number}: {states} states\n")

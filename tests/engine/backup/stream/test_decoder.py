@@ -19,9 +19,10 @@ WRITES_AND_DEFINES = ("BEGIN", "UPDATE t SET v = 1 WHERE id = 1", "CREATE TABLE 
 UPDATED = ("update", (1, 0), (1, 1))
 
 
-@pytest.fixture
-def connection(tmp_path):
+@pytest.fixture(params=[(), ("t", "u")], ids=["replayed", "captured"])
+def connection(request, tmp_path):
     with archived(tmp_path, *TABLES) as connection:
+        now(connection, *request.param)
         yield connection
 
 

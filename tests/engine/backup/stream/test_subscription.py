@@ -78,7 +78,7 @@ def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeyp
         run(connection, "DELETE FROM t WHERE id = 1", "CREATE VIEW between_batches AS FROM t")
         run(connection, "UPDATE other SET v = repeat(v, 2000)", "DELETE FROM t WHERE id = 2")
         monkeypatch.setattr(subscription, "LEAST_MEMORY_BYTES", 32 << 20)
-        monkeypatch.setattr(subscription, "MOST", 1 << 20)
+        monkeypatch.setattr("duckraft.engine.backup.stream.copies.MOST", 1 << 20)
         made, make = [], subscription.Copy
         monkeypatch.setattr(subscription, "Copy", lambda *given: made.append(given[-1]) or make(*given))
         assert [[row[0] for _, row in changes] for changes in told(connection, start, "t")] == [[1], [2]]
@@ -138,8 +138,8 @@ def test_what_cannot_be_followed_is_refused(connection, tmp_path):
 )
 def test_who_waits_for_rows_is_told_of_the_end(connection, end, sqlstates):
     session = connection.database.session()
-    result = session.execute("SUBSCRIBE TO t")
-    assert result.fetchone()[4] == "progress"
+    result = session.execute("SUBSCRIBE TO t WITH SNAPSHOT")
+    assert result.fetchone()[4] == "snapshot"
     assert len(copies(connection)) == 1
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(until_error, result)
@@ -148,14 +148,15 @@ def test_who_waits_for_rows_is_told_of_the_end(connection, end, sqlstates):
     assert copies(connection) == []
 
 
-def test_there_are_only_so_many_and_the_next_statement_ends_one(connection, monkeypatch):
-    monkeypatch.setattr(subscription, "MOST", 1)
+def test_there_are_only_so_many_copies_and_the_next_statement_ends_one(connection, monkeypatch):
+    monkeypatch.setattr("duckraft.engine.backup.stream.copies.MOST", 1)
     first, second = connection.database.session(), connection.database.session()
-    result = first.execute("SUBSCRIBE TO t")
-    assert sqlstate_of(second, "SUBSCRIBE TO t") == "53400"
+    result = first.execute("SUBSCRIBE TO t WITH SNAPSHOT")
+    assert sqlstate_of(second, "SUBSCRIBE TO t WITH SNAPSHOT") == "53400"
+    assert len(second.execute("SUBSCRIBE TO t UNTIL NOW").fetchall()) == 2
     assert first.execute("SELECT 1").fetchall() == [(1,)]
     assert "next statement" in until_error(result).message
-    assert len(second.execute("SUBSCRIBE TO t UNTIL NOW").fetchall()) == 2
+    assert len(second.execute("SUBSCRIBE TO t WITH SNAPSHOT UNTIL NOW").fetchall()) == 3
 
 
 def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
@@ -186,3 +187,24 @@ def test_a_position_outlives_the_process_and_names_mean_what_they_do_in_the_sess
     with duckraft.connect(tmp_path / "data") as connection:
         run(connection, "USE shop", "INSERT INTO t VALUES (2)")
         assert told(connection, start, "t") == [[("insert", (1,))], [("insert", (2,))]]
+
+
+def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_up_later(
+    connection, monkeypatch
+):
+    monkeypatch.setattr(subscription, "_ASK_S", 0.0)
+    monkeypatch.setattr("duckraft.engine.transactions.transactions.DDL_WAIT_S", 0.0)
+    with connection.duplicate() as other:
+        run(other, "BEGIN", "INSERT INTO t VALUES (2, NULL)")
+        with connection.subscribe("t") as stream:
+            assert len(copies(connection)) == 1
+            changes = (change.new["id"] for one in stream for change in one)
+            run(other, "COMMIT")
+            for key in range(2, 100):
+                assert next(changes) == key
+                if not copies(connection):
+                    break
+                run(other, f"INSERT INTO t VALUES ({key + 1}, NULL)")
+            assert connection.execute("SELECT current_setting('archive_capture')").fetchall() == [("main.t",)]
+            run(other, "RESET GLOBAL archive_capture", "INSERT INTO t VALUES (0, NULL)")
+            assert next(changes) == 0

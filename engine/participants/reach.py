@@ -1,21 +1,21 @@
 """Which rows an operation of the log may take away or change, told before it runs.
 
-Promises: never too few. Too many only cost time, since rows that stay as they were cancel out (`netting.py`); so a form
+Promises: never too few. Too many only cost time, since rows that stay as they were cancel out; so a form
 that is not understood may reach all rows.
-Leaves to others: running any of it (`capture.py`).
+Leaves to others: running any of it (`row_changes.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...lazy import dataclass
-from ...sql.change import Match, parse_change
-from ...sql.insert import InsertParts, parse_insert
-from ...sql.lexer import significant
-from ...sql.reader import Reader
-from ...storage.operations import Operation
-from ...types import quote_identifier
+from ..lazy import dataclass
+from ..sql.change import Match, parse_change
+from ..sql.insert import InsertParts, parse_insert
+from ..sql.lexer import significant
+from ..sql.reader import Reader
+from ..storage.operations import Operation
+from ..types import quote_identifier
 
 _VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 

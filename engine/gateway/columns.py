@@ -6,19 +6,27 @@ columns has neither defaults nor generated ones.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 
-from ...catalog.model import Table
-from ...errors import ProgrammingError
-from ...gateway.gateway import Gateway
-from ...lazy import dataclass
-from ...shards.definitions import generated_columns
-from ...shards.elsewhere import defining_table
-from ...shards.states import has_states
-from ...sql.sequences import at_gateway, draws
-from ...storage import duck
-from ...types import Column, quote_identifier
+from ..catalog.model import Table
+from ..errors import ProgrammingError
+from ..lazy import dataclass
+from ..shards.definitions import generated_columns
+from ..shards.elsewhere import defining_table
+from ..shards.states import has_states
+from ..sql.sequences import at_gateway, draws
+from ..storage import duck
+from ..types import Column, quote_identifier
+from .gateway import Gateway
+
+_EQUAL_IS_SAME = re.compile(
+    r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|BLOB|BIGNUM|BIT|UUID|DATE|TIME"
+    r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|ENUM\(.*\)",
+    re.DOTALL,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +45,16 @@ class Described:
     generated: Mapping[str, str]
     like: str = ""
     """Of a table with states of aggregates, whose types cannot be written: the full name of one with its columns."""
+
+
+def equal_is_same(kind: str, *, is_collated: bool) -> bool:
+    """Whether equal values of a type are identical, unlike 0.0 and -0.0, or intervals of 30 days and of a month."""
+    return not is_collated if kind == "VARCHAR" else bool(_EQUAL_IS_SAME.fullmatch(kind))
+
+
+def stored(gateway: Gateway, table: Table) -> Table:
+    """A table without its generated columns. Their values change with settings and macros, without a commit."""
+    return replace(table, columns=tuple(one.column for one in insertable_columns(gateway, table)))
 
 
 def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.dml.columns import (
+from duckraft.engine.gateway.columns import (
     described_columns,
     insertable_columns,
     stand_in,

@@ -1,0 +1,103 @@
+"""Whose old and new rows are captured, and for whom.
+
+- For subscribers, if `ArchiveSettings.capture` names the table. The rows go into the WAL.
+- For an incremental view, while it has a *delta table* for the table. The rows are appended there. The link is the
+  delta table's name, so a replication group needs to know nothing about views.
+
+Both change only under the exclusive catalog lock, so a transaction captures all its writes to a table or none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from ..lazy import dataclass
+from ..sql.subscribe import parse_names, written
+from ..types import Column
+
+if TYPE_CHECKING:
+    from .model import Catalog, Table
+
+Key = tuple[str, str]
+
+SCHEMA = "pg_incremental"
+"""Of the tables that store incremental views. Clients of PostgreSQL hide schemas with this prefix."""
+DELTA_COLUMNS = (Column("delta id", "BIGINT"), Column("delta weight", "BIGINT"))
+"""Those before the captured ones: the `delta_id` of the transaction, and how often it has added the row, or removed."""
+DECISIONS_TABLE = ("main", "group_decisions")
+PREPARED_TABLE = ("duckraft", "prepared")
+"""Their captured rows name distributed transactions, where these are decided and where their other parts commit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Capture:
+    """That of one table. deltas: local tables."""
+
+    is_streamed: bool
+    deltas: tuple[Table, ...]
+
+
+def capture_of(catalog: Catalog, table: Table) -> Capture | None:
+    """None if nobody wants the rows of this local table."""
+    if catalog.table(*table.key) is None:
+        return None
+    ending, columns = delta_name("", table.key).removeprefix("delta_"), _typed(table.columns)
+    deltas = tuple(
+        one
+        for one in catalog.ready_tables()
+        # After DDL on the table a delta table may no longer fit, but then no view reads it.
+        if one.schema == SCHEMA and one.name.endswith(ending) and _typed(delta_columns(one)) <= columns
+    )
+    is_wanted = is_streamed(catalog, table.key)
+    return Capture(is_wanted, deltas) if is_wanted or deltas else None
+
+
+def is_streamed(catalog: Catalog, key: Key) -> bool:
+    """Whether the WAL gets a table's rows. A standby logs only what it replays."""
+    keys = streamed_keys(catalog.archive.capture)
+    return catalog.standby is None and (key in keys or (key == DECISIONS_TABLE and bool(keys)))
+
+
+@lru_cache(16)
+def streamed_keys(setting: str) -> frozenset[Key]:
+    """The tables in a value of `ArchiveSettings.capture`. Raises ProgrammingError."""
+    names = [[part.lower() for part in ("main", *name)] for name in parse_names(setting)]
+    return frozenset((name[-2], name[-1]) for name in names)
+
+
+def capture_setting(keys: Iterable[Key]) -> str:
+    """The value of `ArchiveSettings.capture` for these tables."""
+    return ", ".join(map(written, sorted(keys)))
+
+
+def delta_name(owner: str, key: Key) -> str:
+    """That of a view's delta table for a table. owner: a `digest` that stands for the view."""
+    return f"delta_{owner}_{digest(key)}"
+
+
+def delta_columns(delta: Table) -> tuple[Column, ...]:
+    """The captured columns of a delta table."""
+    return delta.columns[len(DELTA_COLUMNS) :]
+
+
+def delta_place(delta: Table, number: int) -> int:
+    """The shard file that takes the deltas of a write to another: the same one, if possible."""
+    return number if number in delta.placements else delta.placements[number % len(delta.placements)]
+
+
+def delta_id(transaction: str) -> int:
+    """The number that all deltas of one commit have. transaction: its id in the WAL."""
+    return int(digest(transaction), 16) >> 1
+
+
+def digest(value: object) -> str:
+    """Sixteen hexadecimal digits for a value that consists of strings, numbers, tuples and lists."""
+    from hashlib import blake2b  # Late: OpenSSL comes with it.
+
+    return blake2b(ascii(value).encode(), digest_size=8).hexdigest()
+
+
+def _typed(columns: Iterable[Column]) -> set[tuple[str, str]]:
+    return {(one.name, one.type) for one in columns}

@@ -1,0 +1,148 @@
+"""Has a query read the stored rows of the incremental views that it names.
+
+Promises: the result is that of the query as it was written. In any doubt, that is what runs.
+Leaves to others: privileges, which are checked for the user's own text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.capture import Key
+from ...errors import DataError, ProgrammingError
+from ...gateway.composed import at_position
+from ...sql.classify import StatementKind, begins_as_write
+from ...sql.explain import parse_explain
+from ...sql.isolation import Isolation
+from ...sql.lexer import Lexeme, significant
+from ...sql.references import Reference, Sort, references
+from ...sql.statement import Statement
+from ...transactions.transactions import tables_of
+from ...types import quote_identifier
+from .storage import IncrementalViews, ViewStorage
+
+if TYPE_CHECKING:
+    from ...results.result import Result
+    from ..context import Context
+
+_BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
+
+
+def run_merged(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
+    """Run a statement on stored rows; None if it is to run as it is. Raises errors.Error."""
+    catalog = context.gateway.catalog
+    if begins_as_write(statement.written) or catalog.uncommitted is not None or context.has_own_macros:
+        return None
+    written = statement.written.lower()
+    named = {key for key, one in catalog.options.items() if one.is_incremental and key[1] in written}
+    if not named or statement.kind not in (StatementKind.QUERY, StatementKind.EXPLAIN):
+        return None
+    lexemes = [one for one in significant(statement.text) if one.start >= _query_start(statement)]
+    if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _BEGINNINGS:
+        return None
+    views, relations = context.gateway.shared(IncrementalViews), _relations(context, lexemes)
+    usable = {
+        key: storage
+        for key in sorted(named & relations.keys())
+        if _is_unambiguous(key, relations, lexemes)
+        and (storage := views.built(key))
+        and _fits(context, storage)
+    }
+    if not usable:
+        return None
+    try:
+        with at_position(None):
+            result = run(Statement(_rewritten(statement.text, lexemes, relations, usable)))
+    except (DataError, ProgrammingError):
+        # An expression may fail for a row that is gone, or the job may have replaced the tables.
+        if _has_work_in_duckdb(context):
+            raise
+        return None
+    if context.gateway.catalog.version != catalog.version and any(
+        (now := views.built(key)) is None or now.state != storage.state for key, storage in usable.items()
+    ):
+        result.close()  # Its snapshot may have writes that were no longer captured.
+        return None
+    return result
+
+
+def _query_start(statement: Statement) -> int:
+    return parse_explain(statement.text).body_start if statement.kind is StatementKind.EXPLAIN else 0
+
+
+def _relations(context: Context, lexemes: Sequence[Lexeme]) -> dict[Key, list[Reference]]:
+    """Where a query names which relation. Those of no schema of the database have an empty one."""
+    found: dict[Key, list[Reference]] = {}
+    for one in references(list(lexemes)).names:
+        if one.sort is Sort.RELATION:
+            schema, name = (part.lower() for part in context.gateway.schema_and_name(one.name))
+            is_other = one.in_string or name in context.temporaries or context.gateway.is_elsewhere(one.name)
+            found.setdefault(("" if is_other else schema, name), []).append(one)
+    return found
+
+
+def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence[Lexeme]) -> bool:
+    """Whether a CTE of the view's bare name would stand for it, and for nothing else."""
+    words = [one.upper or one.text for one in lexemes]
+    for at, lexeme in enumerate(lexemes):
+        if lexeme.identifier.lower() == key[1]:
+            before, after = words[at - 1], words[at + 1 : at + 3]
+            may_be_cte = after[:1] in (["("], ["USING"]) or after in (
+                ["AS", "("],
+                ["AS", "NOT"],
+                ["AS", "MATERIALIZED"],
+            )
+            if (may_be_cte and before in ("WITH", "RECURSIVE", ",")) or (
+                before == "." and after[:1] == ["."]
+            ):
+                return False
+    return not any(other != key and other[1] == key[1] for other in relations)
+
+
+def _fits(context: Context, storage: ViewStorage) -> bool:
+    """Whether the session can read a view's stored rows."""
+    transactions = context.connections.transactions
+    if storage.relevant(transactions.deviating()) != storage.settings:
+        return False
+    if (transaction := transactions.explicit) is None:
+        return True
+    if transaction.isolation is Isolation.SERIALIZABLE:  # Locks on deltas would keep no writer out.
+        return False
+    sessions = context.group_sessions
+    has_snapshot = not transaction.isolation.sees_anew or transactions.snapshots.is_held
+    if (has_snapshot or (sessions and sessions.holds_snapshot)) and (
+        storage.version or 0
+    ) > transaction.catalog_version:
+        return False
+    # Joining a table that the transaction has changed would copy it.
+    written = tables_of(whole for whole, _ in transaction.locked)
+    return not storage.view.reads_tables or not (
+        written & storage.deltas.keys() or (sessions and sessions.changed)
+    )
+
+
+def _has_work_in_duckdb(context: Context) -> bool:
+    """Whether an error may have ended a snapshot or writes of the session's transaction."""
+    transactions, sessions = context.connections.transactions, context.group_sessions
+    if (transaction := transactions.explicit) is None:
+        return False
+    return bool(transaction.writers or transactions.snapshots.is_held or sessions is not None)
+
+
+def _rewritten(
+    sql: str,
+    lexemes: Sequence[Lexeme],
+    relations: Mapping[Key, Sequence[Reference]],
+    views: Mapping[Key, ViewStorage],
+) -> str:
+    """The query with a CTE for each of these views."""
+    for one in sorted(
+        (one for key in views for one in relations[key] if one.name[1:]), key=lambda one: -one.start
+    ):
+        sql = sql[: one.start] + quote_identifier(one.name[-1]) + sql[one.end :]
+    ctes = ", ".join(f"{quote_identifier(key[1])} AS ({one.read_sql})" for key, one in views.items())
+    if lexemes[0].upper != "WITH":
+        return f"{sql[: lexemes[0].start]}WITH {ctes} {sql[lexemes[0].start :]}"
+    end = lexemes[lexemes[1].upper == "RECURSIVE"].end
+    return f"{sql[:end]} {ctes},{sql[end:]}"

@@ -1,0 +1,194 @@
+"""Generated incremental views under random changes: each must equal its query, also inside transactions."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from random import Random
+
+from duckraft.engine.catalog.capture import SCHEMA
+from duckraft.engine.errors import Error, InternalError
+
+TABLES = (
+    "CREATE TABLE facts (id INT PRIMARY KEY, k INT, v INT, d DECIMAL(9, 2), f DOUBLE, s VARCHAR, ts TIMESTAMP)"
+    " SHARD BY HASH (id)",
+    "CREATE TABLE lines (id INT, k INT, v INT, i INTERVAL) SHARD BY HASH (id) COLOCATE WITH facts",
+    "CREATE TABLE kinds (k INT PRIMARY KEY, name VARCHAR, v INT) REFERENCE",
+    "INSERT INTO facts SELECT range, range % 5, range % 7, range / 4, range / 8, chr(97 + (range % 3)::INT),"
+    " TIMESTAMP '2026-01-01' + to_minutes(range * 17) FROM range(0, 40, 2)",
+    "INSERT INTO lines SELECT range % 30, range % 4, range % 3, to_days((range % 2 * 30)::INT) FROM range(40)",
+    "INSERT INTO kinds VALUES (0, 'a', 1), (1, 'b', 2), (2, 'a', NULL), (3, NULL, 4)",
+)
+
+_FACTS = {
+    "keys": ["f.k", "f.s", "f.id % 3", "date_trunc('hour', f.ts)", "f.v > 3", "coalesce(f.s, '-') || f.k"],
+    "numbers": ["f.v", "f.d", "f.f", "f.v * f.k", "f.d + 1"],
+    "ordered": ["f.s", "f.ts"],
+    "filters": ["f.v > 2", "f.s IN ('a', 'b')", "f.k IS NOT NULL", "f.d < 6 OR f.v IS NULL"],
+}
+_LINES = {"keys": ["l.k", "l.v % 2"], "numbers": ["l.v"], "ordered": ["l.id"], "filters": ["l.v <> 1"]}
+_KINDS = {"keys": ["r.name"], "numbers": ["r.v"], "ordered": ["r.name"], "filters": ["r.name <> 'b'"]}
+_SOURCES = (
+    ("facts f", [_FACTS]),
+    ("facts f", [_FACTS]),
+    ("lines l", [_LINES]),
+    ("kinds r", [_KINDS]),
+    ("facts f JOIN kinds r ON r.k = f.k", [_FACTS, _KINDS]),
+    ("facts f JOIN lines l USING (id)", [_FACTS, _LINES]),
+    ("facts f JOIN lines l ON l.id = f.id JOIN kinds r ON r.k = l.k", [_FACTS, _LINES, _KINDS]),
+    ("lines l JOIN lines m ON l.id = m.id AND l.v <= m.v", [_LINES]),
+)
+
+
+def query(random: Random) -> str:
+    """One that can be maintained."""
+    source, tables = random.choice(_SOURCES)
+    keys, numbers, ordered, filters = ([one for table in tables for one in table[name]] for name in _FACTS)
+    rows = f"FROM {source}" + (f" WHERE {random.choice(filters)}" if random.random() < 0.5 else "")
+
+    def aggregate():
+        function = random.choice(("count", "sum", "sum", "avg", "min", "max"))
+        argument = random.choice(
+            numbers + ordered * (function not in ("sum", "avg")) + ["*"] * 3 * (function == "count")
+        )
+        return f"{function}({argument})" + (
+            f" FILTER ({random.choice(filters)})" if random.random() < 0.3 else ""
+        )
+
+    if random.random() < 0.3:
+        columns = random.sample(keys + numbers + ordered, random.randint(1, 3))
+        columns += ["l.i"] * (_LINES in tables)
+        is_distinct = random.random() < 0.2 and _LINES not in tables
+        return f"SELECT {'DISTINCT ' * is_distinct}{_named(columns)} {rows}"
+    grouped = random.sample(keys, random.randint(0, min(2, len(keys))))
+    shown = [one for one in grouped if random.random() < 0.9]
+    aggregates = [aggregate() for _ in range(random.randint(1, 3))]
+    aggregates += [f"count(*) * 2 - count({random.choice(numbers)})"] * (random.random() < 0.2)
+    grouping = f" GROUP BY {', '.join(grouped)}" if grouped else ""
+    return f"SELECT {_named(shown + aggregates)} {rows}{grouping}" + " HAVING count(*) > 1" * (
+        random.random() < 0.2
+    )
+
+
+def _named(columns):
+    return ", ".join(f"{one} AS c{at}" for at, one in enumerate(columns))
+
+
+def change(random: Random) -> str:
+    """A statement that writes."""
+
+    def number(limit=8):
+        return "NULL" if random.random() < 0.15 else random.randrange(limit)
+
+    def fact(key):
+        text, at = random.choice(("'a'", "'b'", "'c'", "NULL")), f"'2026-01-01 0{random.randrange(6)}:30:00'"
+        values = key, number(5), number(), random.randrange(900) / 100, random.randrange(64) / 8, text, at
+        return f"({', '.join(map(str, values))})"
+
+    key, kind, low = random.randrange(40), random.randrange(5), random.randrange(40)
+    interval = random.choice(("'30 days'", "'1 month'", "NULL"))
+    name = random.choice(("'a'", "'b'", "NULL"))
+    forms = (
+        (12, f"INSERT INTO facts VALUES {fact(key)} ON CONFLICT DO NOTHING"),
+        (2, f"INSERT INTO facts VALUES {fact(key)}"),
+        (4, f"INSERT OR REPLACE INTO facts VALUES {fact(key)}, {fact(key + 1)}"),
+        (10, f"UPDATE facts SET v = {number()} WHERE id = {key}"),
+        (6, f"UPDATE facts SET k = {number(5)}, f = f + 0.5 WHERE id = {key}"),
+        (7, f"DELETE FROM facts WHERE id = {key}"),
+        (2, f"UPDATE facts SET d = {number()}, s = 'b' WHERE v = {number()}"),
+        (1, f"UPDATE facts SET id = {low} WHERE id = {key}"),
+        (1, f"DELETE FROM facts WHERE id BETWEEN {low} AND {low + 3}"),
+        (1, f"INSERT INTO facts (id, k, v) SELECT range, range % 4, {number()} FROM range({low}, {low + 6})"
+            " ON CONFLICT DO UPDATE SET v = excluded.v"),
+        (1, f"MERGE INTO facts USING range({low}, {low + 4}) ON id = range WHEN MATCHED AND v > 4 THEN DELETE"
+            " WHEN MATCHED THEN UPDATE SET v = v + 1 WHEN NOT MATCHED THEN INSERT (id, k) VALUES (range, 1)"),
+        (6, f"INSERT INTO lines VALUES ({key}, {number(5)}, {number(3)}, {interval})"),
+        (2, f"INSERT INTO lines SELECT range, {number(5)}, {number(3)}, {interval} FROM range({low}, {low + 5})"),
+        (3, f"DELETE FROM lines WHERE id = {key}"),
+        (2, f"UPDATE lines SET v = {number(3)}, i = {interval} WHERE id = {key}"),
+        (1, f"UPDATE lines SET k = f.k FROM facts f WHERE f.id = lines.id AND f.v = {number()}"),
+        (1, f"DELETE FROM lines WHERE rowid IN (SELECT rowid FROM lines WHERE v = {number(3)} LIMIT 2)"),
+        (2, f"INSERT OR REPLACE INTO kinds VALUES ({kind}, {name}, {number()})"),
+        (1, f"DELETE FROM kinds WHERE k = {kind}"),
+        (0.3, f"TRUNCATE {random.choice(('facts', 'lines', 'kinds'))}"),
+    )  # fmt: skip
+    return random.choices([sql for _, sql in forms], [weight for weight, _ in forms])[0]
+
+
+class Round:
+    """Some views of a seed, and what is done to their tables. counts: of what has happened."""
+
+    def __init__(self, seed: int, views: int) -> None:
+        self.random = Random(seed)
+        self.views = {f"v{seed}_{at}": query(self.random) for at in range(views)}
+        self.counts = Counter()
+
+    def create(self, session) -> None:
+        for name, sql in self.views.items():
+            session.execute(f"CREATE INCREMENTAL MATERIALIZED VIEW IF NOT EXISTS {name} AS {sql}").close()
+
+    def drop(self, session) -> None:
+        session.execute(f"DROP MATERIALIZED VIEW IF EXISTS {', '.join(self.views)}").close()
+
+    def step(self, session) -> None:
+        """A transaction or a compaction. Only a violated key may fail it."""
+        random, view = self.random, self.random.choice([*self.views])
+        try:
+            self._step(session, random, view)
+        except InternalError:
+            raise
+        except Error as error:
+            with suppress(Error):
+                session.execute("ROLLBACK").close()
+            if error.sqlstate != "23505":
+                raise
+        if random.random() < 0.3:
+            self.check(session, view)
+
+    def _step(self, session, random, view) -> None:
+        chance = random.random()
+        if chance < 0.06:
+            self.counts["compactions"] += 1
+            session.execute(f"REFRESH MATERIALIZED VIEW {view}").close()
+        elif chance < 0.8:
+            self._change(session, 1)
+        else:
+            session.execute("BEGIN").close()
+            self._change(session, 2)
+            if random.random() < 0.3:
+                session.execute("SAVEPOINT s").close()
+                self._change(session, 1)
+                session.execute("ROLLBACK TO s").close()
+            if random.random() < 0.5:
+                self.check(session, view)
+            self._change(session, 1)
+            end = random.choice(("COMMIT", "COMMIT", "ROLLBACK"))
+            self.counts["rollbacks"] += end == "ROLLBACK"
+            session.execute(end).close()
+
+    def _change(self, session, count) -> None:
+        for _ in range(count):
+            self.counts["changes"] += 1
+            session.execute(change(self.random)).close()
+
+    def check(self, session, name) -> None:
+        """Intervals are compared as texts, since 30 days equal a month."""
+        sql = self.views[name]
+        found, wanted = (
+            Counter(session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {rows}").fetchall())
+            for rows in (name, f"({sql})")
+        )
+        assert found == wanted, f"{sql}: too many {found - wanted}, missing {wanted - found}"
+        self.counts["comparisons"] += 1
+
+    def check_all(self, session) -> None:
+        """Also that they are read from stored rows: an ordinary view would pass, too."""
+        for name in self.views:
+            self.check(session, name)
+            assert is_stored(session, name), self.views[name]
+
+
+def is_stored(session, name: str) -> bool:
+    """Whether a query of a view reads its state."""
+    plan = "".join(str(row) for row in session.execute(f"EXPLAIN FROM {name}").fetchall())
+    return "state_" in plan or SCHEMA in plan
