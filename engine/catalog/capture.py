@@ -82,9 +82,15 @@ def delta_columns(delta: Table) -> tuple[Column, ...]:
     return delta.columns[len(DELTA_COLUMNS) :]
 
 
-def delta_place(delta: Table, number: int) -> int:
-    """The shard file that takes the deltas of a write to another: the same one, if possible."""
-    return number if number in delta.placements else delta.placements[number % len(delta.placements)]
+def files_avoided(catalog: Catalog, schema: str) -> set[int]:
+    """Those that a new table of a schema must not use.
+
+    States and deltas get a shard file of their own, so that reading them flushes no other table's writes.
+    """
+    if schema != SCHEMA:
+        return set()
+    others = (table for table in catalog.tables.values() if table.schema != SCHEMA)
+    return {*range(catalog.default_shards), *(file for table in others for file in table.placements)}
 
 
 def delta_id(transaction: str) -> int:

@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ..catalog.capture import Capture, capture_of, delta_columns, delta_id, delta_place
+from ..catalog.capture import Capture, capture_of, delta_columns, delta_id
 from ..gateway.columns import stored
 from ..shards.names import table_on
-from ..storage import duck
 from ..storage.operations import CAPTURED, Operation, apply
 from ..storage.rows import ROWS_NAME, Rows
 from ..transactions.transactions import note_append
@@ -64,24 +63,20 @@ class ShardCapture:
             for chunk in self._chunks(self._streamed):
                 self._writer.record(Operation(CAPTURED, list(self._table.key), chunk))
         for delta in self._deltas if has_changed else ():
-            number = delta_place(delta, self._writer.number)
+            number = delta.placements[0]
             with transactions.atomic([number], is_certain=True) as writers:
                 note_append(transactions.open(), delta, number)
                 self._append(delta, writers[number])
         self.changes.close()
 
     def _append(self, delta: Table, target: ShardWriter) -> None:
-        columns, is_here = delta_columns(delta), target is self._writer
         name = table_on(target.number, delta.schema, delta.name)
-        insert = f"INSERT INTO {name} SELECT {delta_id(target.transaction)}, * FROM"
-        if is_here:
-            ((count,),) = duck.rows(target.connection, f"{insert} ({self.changes.query(columns)})")
-            if not count or not target.recording:
-                return
-        for chunk in self._chunks(columns):
-            operation = Operation(f"{insert} {ROWS_NAME}", rows=chunk)
-            if not is_here:
-                apply(target.connection, operation)
+        insert = f"INSERT INTO {name} SELECT {delta_id(target.transaction)}, * FROM {ROWS_NAME}"
+        chunks = self._chunks(delta_columns(delta))
+        for chunk in (
+            list(chunks) if target is self._writer else chunks
+        ):  # A connection runs one statement at a time.
+            apply(target.connection, operation := Operation(insert, rows=chunk))
             target.record(operation)
 
     def _chunks(self, columns: Sequence[Column]) -> Iterator[Rows]:

@@ -42,8 +42,10 @@ from . import (
     spread,
     start,
     stream,
+    subscribe,
     tools,
     upgrade,
+    views,
     wide,
     wire,
     write,
@@ -69,6 +71,8 @@ def main() -> None:
 main.add_command(analytics.tpcds)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)
+main.add_command(subscribe.subscribe)
+main.add_command(views.views)
 main.add_command(oltp.oltp)
 main.add_command(operations.operations)
 main.add_command(upgrade.upgrade)

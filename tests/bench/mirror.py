@@ -48,7 +48,7 @@ _TPCH_INDEXES = ("lineitem (l_partkey, l_suppkey)", "orders (o_custkey)")
 
 
 @contextmanager
-def _duckraft(nodes, replicas=1, memory_limit="4GB"):
+def cluster_of(nodes, replicas=1, memory_limit="4GB"):
     """An `Operator` of one server, or of so many nodes with two groups."""
 
     def program(place):
@@ -65,7 +65,7 @@ def _duckraft(nodes, replicas=1, memory_limit="4GB"):
         assert not operator.cluster.bugs(), operator.cluster.bugs()
 
 
-def _where(operator):
+def where(operator):
     groups = operator.ask("SELECT count(*), max(len(nodes)) FROM duckraft.groups")[0]
     nodes = len(operator.cluster.nodes)
     return f"{groups[0]} groups of {groups[1]} on {nodes} nodes" if nodes > 1 else "one server"
@@ -98,7 +98,7 @@ def _lag(nodes, *, is_apart=False):
     """is_apart: the two sides have cores of their own, as if on two machines."""
     with ExitStack() as stack:
         with _on_cores(1 if is_apart else None):
-            operator = stack.enter_context(_duckraft(nodes))
+            operator = stack.enter_context(cluster_of(nodes))
         with _on_cores(0 if is_apart else None):
             server = stack.enter_context(running_server(support.SETTINGS))
             support.initialize(server.address, _SCALE)
@@ -121,7 +121,7 @@ def _lag(nodes, *, is_apart=False):
         lags_s = readings.lags_s[skipped:]
         p99_s = statistics.quantiles(lags_s, n=100, method="inclusive")[-1]
         click.echo(
-            f"pgbench into {_where(operator)}, on {'separate' if is_apart else 'shared'} cores: {rate:.0f}"
+            f"pgbench into {where(operator)}, on {'separate' if is_apart else 'shared'} cores: {rate:.0f}"
             f" transactions/s ({alone_rate:.0f} before the subscription), caught up after {caught_up_s:.1f} s\n"
             f"  lag for {_SECONDS} s from then: median {statistics.median(lags_s):.2f} s,"
             f" 99th percentile {p99_s:.2f} s (goal {LAG_S:g})"
@@ -141,7 +141,7 @@ def _faults(nodes):
         nodes > 1
     )
     random.shuffle(faults)
-    with running_server(support.SETTINGS) as server, _duckraft(nodes) as operator:
+    with running_server(support.SETTINGS) as server, cluster_of(nodes) as operator:
         support.initialize(server.address, _SCALE)
         cluster, first = operator.cluster, operator.cluster["n1"]
         with support.running_pgbench(server.address), support.reading(first) as readings:
@@ -160,7 +160,7 @@ def _faults(nodes):
                     support.wait(first)
         failovers = faults.count("failover")
         click.echo(
-            f"pgbench into {_where(operator)} with {_KILLS} SIGKILLs and {failovers} failovers:"
+            f"pgbench into {where(operator)} with {_KILLS} SIGKILLs and {failovers} failovers:"
             f" {_transactions(server)} transactions"
         )
         return _verdict(operator, server, readings)
@@ -181,13 +181,13 @@ def _copy(nodes):
             while subscriber.run("SELECT 1 FROM pg_subscription_rel WHERE srsubstate NOT IN ('f', 's', 'r')"):
                 time.sleep(0.1)
             theirs_s = time.monotonic() - began_s
-        with _duckraft(nodes) as operator:
+        with cluster_of(nodes) as operator:
             began_s, first = time.monotonic(), operator.cluster["n1"]
             support.subscribe(first, server.address)
             support.wait(first)
             ours_s, differing = time.monotonic() - began_s, support.differing_tables(first, server.address)
             click.echo(
-                f"initial copy of {size / 1e9:.2f} GB into {_where(operator)}: {ours_s:.1f} s, PostgreSQL's subscriber"
+                f"initial copy of {size / 1e9:.2f} GB into {where(operator)}: {ours_s:.1f} s, PostgreSQL's subscriber"
                 f" {theirs_s:.1f} s: {ours_s / theirs_s:.2f} times (goal {COPY_RATIO:g});"
                 f" checksums {'DIFFER' if differing else 'equal'}"
             )
@@ -200,12 +200,12 @@ def _large(nodes):
         "UPDATE": "UPDATE t SET n = id % 7",
         "DELETE": "DELETE FROM t",
     }
-    with running_server(support.SETTINGS) as server, _duckraft(nodes, memory_limit="256MB") as operator:
+    with running_server(support.SETTINGS) as server, cluster_of(nodes, memory_limit="256MB") as operator:
         publisher, first = Publisher(server.address), operator.cluster["n1"]
         publisher.run("CREATE TABLE t (id int PRIMARY KEY, n int, v text); CREATE PUBLICATION p FOR TABLE t")
         support.subscribe(first, server.address)
         support.wait(first)
-        click.echo(f"one transaction of {_LARGE_ROWS} rows into {_where(operator)}, memory_limit 256 MB:")
+        click.echo(f"one transaction of {_LARGE_ROWS} rows into {where(operator)}, memory_limit 256 MB:")
         for verb, sql in statements.items():
             publisher.run(sql)
             began_s = time.monotonic()
@@ -231,14 +231,14 @@ def _tpch(nodes):
     with running_server((*support.SETTINGS, memory, "work_mem=128MB", "max_wal_size=8GB")) as server:
         _load_tpch(server.address)
         with (
-            _duckraft(nodes) as operator,
+            cluster_of(nodes) as operator,
             psycopg.connect(server.address, autocommit=True) as source,
             connect_remote((first := operator.cluster["n1"]).place.url_for(PATIENCE_S)) as database,
         ):
             began_s, session = time.monotonic(), database.session()
             support.subscribe(first, server.address)
             support.wait(first)
-            click.echo(f"TPC-H scale 1 into {_where(operator)}: copied in {time.monotonic() - began_s:.0f} s")
+            click.echo(f"TPC-H scale 1 into {where(operator)}: copied in {time.monotonic() - began_s:.0f} s")
             times_s, agree = {session: [], source: []}, True
             for query in _tpch_queries():
                 counts = set()

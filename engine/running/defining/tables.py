@@ -16,6 +16,7 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from ...admin.clustered import cluster_of
+from ...catalog.capture import files_avoided
 from ...catalog.definition import Shape, placements_for
 from ...catalog.model import Catalog, GroupedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
@@ -181,7 +182,12 @@ def _new_table(
         shape.columns,
         shape.primary_key,
         strategy,
-        placements_for(strategy, gateway.catalog, beside=beside, avoided=avoided),
+        placements_for(
+            strategy,
+            gateway.catalog,
+            beside=beside,
+            avoided={*avoided, *files_avoided(gateway.catalog, schema)},
+        ),
         TableState.CREATING,
         version=0,
         replication=replication,

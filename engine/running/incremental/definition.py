@@ -7,6 +7,7 @@ Promises: what cannot be maintained is refused with 0A000, by name.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
 Node = dict[str, Any]
 
-OWN_FUNCTIONS = frozenset({"sum", "min", "max", "bool_or", "range", "unnest", "row_number", "replace"})
+OWN_FUNCTIONS = frozenset({"sum", "min", "max", "bool_or", "range", "unnest", "row_number", "error"})
 """Those that `merging.py` calls."""
 _AGGREGATES = frozenset({"count", "count_star", "sum", "avg", "min", "max"})
 _RETURN_SETS = frozenset({"unnest", "generate_subscripts", "regexp_split_to_table"})
@@ -36,6 +37,7 @@ _AGGREGATING_MACROS = frozenset(
     {"geomean", "geometric_mean", "wavg", "weighted_avg", "json_group_array", "json_group_object"}
 )
 _SESSION_VALUES = ("current_", "localtime", "session_user", "user")
+_TIME = re.compile(r"DATE|TIMESTAMP[A-Z_ ]*")
 _GROUPING_CLAUSES = ("group_expressions", "group_sets", "aggregate_handling", "having", "modifiers")
 _CONSTRUCTS = {
     "SUBQUERY": "a subquery",
@@ -62,16 +64,20 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """function: `count`, `sum`, `min` or `max`. argument: its column of the rows. type: of its result."""
+    """function: `count`, `sum`, `min` or `max`. argument: its column of the rows. type: of its result.
+
+    is_bound: it only has to lie beyond all values of its group, so a removed row does not matter.
+    """
 
     function: str
     argument: str
     type: str
+    is_bound: bool = False
 
     @property
     def is_invertible(self) -> bool:
         """Whether a row can be taken out again. A sum of floating-point numbers would keep the rounding errors."""
-        return self.function == "count" or (self.function == "sum" and self.type != "DOUBLE")
+        return self.is_bound or self.function == "count" or (self.function == "sum" and self.type != "DOUBLE")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,9 +102,9 @@ class ViewDefinition:
     is_zoned: bool
 
     @property
-    def reads_tables(self) -> bool:
-        """Whether merging needs more than state and deltas."""
-        return len(self.sources) > 1 or not all(one.is_invertible for one in self.aggregates)
+    def may_be_dirty(self) -> bool:
+        """Whether a group may have to be computed from the tables again."""
+        return not all(one.is_invertible for one in self.aggregates)
 
 
 def slot(number: int) -> str:
@@ -161,6 +167,7 @@ class _Analysis:
         is_grouped = bool(query["group_sets"] or query["having"] or any(map(_is_aggregate, _nodes(query))))
         is_grouped |= query["aggregate_handling"] == "FORCE_AGGREGATES"
         outputs, having = self._group() if is_grouped else self._project(len(columns))
+        bounds = self._bounds()
         if is_grouped:
             query["select_list"] = [*self._keys.values()] or [self._expression("0")]
         product = " * ".join(quote_identifier(weight(at)) for at in range(len(sources)))
@@ -171,6 +178,8 @@ class _Analysis:
             )
         rows = self._selecting(selected)
         keys, aggregates = self._typed([one.type for one in self._bind(rows)[:-1]])
+        if not all(one.is_invertible for one in aggregates):
+            aggregates += bounds
         types = (column.type for one in sources for column in one.columns)
         return ViewDefinition(
             sources,
@@ -331,6 +340,20 @@ class _Analysis:
 
         return _replaced(having, resolve)
 
+    def _bounds(self) -> tuple[Aggregate, ...]:
+        """The range of a time by which rows are grouped. With it, zone maps find the rows of a group."""
+        columns = (column for one in self._sources for column in one.columns)
+        times = {one.name.lower() for one in columns if _TIME.fullmatch(one.type)}
+        for node in _nodes([*self._keys.values()]):
+            if (parts := _column_names(node)) and parts[-1] in times:
+                self._arguments.setdefault(text := self._sql(node), node | {"alias": ""})
+                argument, (column,) = (
+                    f"a{[*self._arguments].index(text)}",
+                    self._bind(self._selecting([node])),
+                )
+                return tuple(Aggregate(one, argument, column.type, is_bound=True) for one in ("min", "max"))
+        return ()
+
     def _aliased(self, name: str) -> Node | None:
         found = (one for one in self._query["select_list"] if one["alias"].lower() == name)
         return next((one for one in found if _column_names(one) != (name,)), None)
@@ -388,11 +411,7 @@ class _Analysis:
         count = state("count")
         if name in ("count", "count_star"):
             return f"coalesce({count}, 0)"
-        value = (
-            state("sum")
-            if name == "sum"
-            else _average(state("sum"), count, self._sum_type(self._arguments[text]))
-        )
+        value = state("sum") if name == "sum" else f"CAST({state('sum')} AS DOUBLE) / {count}"
         return f"CASE WHEN {count} > 0 THEN {value} END"
 
     def _selecting(self, expressions: Sequence[Node]) -> str:
@@ -461,15 +480,6 @@ def _aggregate_names(gateway: Gateway) -> frozenset[str]:
     query = "SELECT function_name FROM system.main.duckdb_functions() WHERE function_type = 'aggregate'"
     with gateway.asking(about_rows=False) as connection:
         return frozenset(name for (name,) in duck.rows(connection, query))
-
-
-def _average(total: str, count: str, kind: str) -> str:
-    """SQL for one, from a sum of this type. DuckDB divides exact sums with more precision than DOUBLE has."""
-    if kind == "DOUBLE":
-        return f"{total} / {count}"
-    digits = f"CAST(replace(CAST({total} AS VARCHAR), '.', '') AS HUGEINT)"
-    state = f"{{'count': CAST({count} AS UBIGINT), 'value': {total if kind == 'HUGEINT' else digits}}}"
-    return f"system.main.finalize(system.main.to_aggregate_state({state}, 'avg', ['{kind}']))"
 
 
 def _check_clauses(query: Node) -> None:

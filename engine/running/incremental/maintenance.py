@@ -99,7 +99,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key) -> int:
     tables = [one.table for one in storage.view.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = [Column("id", "BIGINT"), *storage.merging(storage.unfinished).state_columns]
-    _create(gateway, session, storage.unfinished, columns, largest, shards=1)
+    _create(gateway, session, storage.unfinished, columns, largest)
     count = _fold(session, storage, storage.unfinished, is_whole=True)
     session.execute(
         f"ALTER TABLE {full_name(storage.unfinished)} RENAME TO {quote_identifier(storage.state)}"
@@ -108,23 +108,17 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
 
 def _create(
-    gateway: Gateway,
-    session: PrimarySession,
-    name: str,
-    columns: Sequence[Column],
-    beside: Table,
-    shards: int = 0,
+    gateway: Gateway, session: PrimarySession, name: str, columns: Sequence[Column], beside: Table
 ) -> None:
-    """Create a table where another one is stored. shards: in each database that has a part; 0 for as many as that."""
+    """Create a table with one shard in each database that has a part of another."""
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
         return
     if (grouped := gateway.catalog.grouped.get(beside.key)) is None:
-        place = f"SHARDS {shards or len(beside.homes)}{' ON ALL NODES' * (gateway.groups is not None)}"
+        place = f"SHARDS 1{' ON ALL NODES' * (gateway.groups is not None)}"
     else:
         # Every copy of a reference table gets each write, so one of them captures.
         groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
-        place = f"SHARDS {shards * len(groups)} " * bool(shards)
-        place += f"ON GROUPS ({', '.join(map(quote_identifier, groups))})"
+        place = f"SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
     listed = ", ".join(f"{quote_identifier(one.name)} {one.type}" for one in columns)
     session.execute(f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) SHARD BY EVENLY {place}")
 

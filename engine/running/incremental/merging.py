@@ -39,10 +39,15 @@ class Merging:
         aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.view.aggregates))
         return [*self.view.keys, Column("n", "BIGINT"), *aggregates]
 
-    def read(self) -> str:
-        """A query for the rows of the view."""
+    def read(self, *, is_optimistic: bool) -> str:
+        """A query for the rows of the view. is_optimistic: it fails, before its first row, if a group is dirty."""
         view = self.view
-        rows = self._current(self._changes(), self.state, "n > 0") if view.is_grouped else self._ungrouped()
+        if not view.is_grouped:
+            rows = self._ungrouped()
+        elif is_optimistic and view.may_be_dirty:
+            rows = self._unless_dirty()
+        else:
+            rows = self._current(self._changes(), self.state, "n > 0")
         rows = f"({rows}) AS merged"
         if view.is_total:
             rows = f"(SELECT 1) AS one LEFT JOIN {rows} ON true"
@@ -100,19 +105,38 @@ class Merging:
 
     def _current(self, changes: str, state: str, condition: str) -> str:
         """The groups of a state after some changes. condition: on those that are wanted."""
-        lost = "".join(", NULL" for one in self.view.aggregates if not one.is_invertible)
-        both = f"{self._as_state(changes)} UNION ALL SELECT {self._listed}{lost} FROM {state}"
-        if not lost:
-            return f"SELECT {self._listed} FROM ({self._regrouped(both)}) WHERE {condition}"
+        merged = self._merged(changes, state)
+        if not self.view.may_be_dirty:
+            return f"SELECT {self._listed} FROM ({merged}) WHERE {condition}"
         dirty = f"(FROM {_MERGED} WHERE is_dirty)"
         rows = f"SELECT new.* FROM ({self._rows()}) AS new SEMI JOIN {dirty} AS old ON {self._same('old', 'new')}"
+        if bounds := [(at, one.argument) for at, one in enumerate(self.view.aggregates) if one.is_bound]:
+            (low, time), (high, _) = bounds
+            within = f"new.{time} >= old.s{low} AND new.{time} <= old.s{high}"
+            rows = f"{rows} AND {within} UNION ALL {rows} WHERE new.{time} IS NULL"
         parts = [
             f"SELECT {self._listed} FROM {_MERGED} WHERE NOT is_dirty AND {condition}",
             f"SELECT {self._listed} FROM ({self._regrouped(self._as_state(rows))})",
         ]
         if condition == "true":  # Their old rows are used, too.
             parts.append(f"SELECT id{', NULL' * len(self.state_columns)} FROM {dirty}")
-        return f"WITH {_MERGED} AS MATERIALIZED ({self._regrouped(both)}) {' UNION ALL '.join(parts)}"
+        return f"WITH {_MERGED} AS MATERIALIZED ({merged}) {' UNION ALL '.join(parts)}"
+
+    def _unless_dirty(self) -> str:
+        """The guard is in the values, so that no filter can pass it by, and a query that needs none is spared."""
+        guard = "CASE WHEN bool_or(is_dirty) OVER () THEN error('a group is dirty') ELSE"
+        values = [
+            f"s{at}" if one.is_invertible else f"{guard} s{at} END AS s{at}"
+            for at, one in enumerate(self.view.aggregates)
+        ]
+        merged = self._merged(self._changes(), self.state)
+        return f"SELECT {self._keys}, {', '.join(values)} FROM ({merged}) WHERE n > 0"
+
+    def _merged(self, changes: str, state: str) -> str:
+        lost = "".join(", NULL" for one in self.view.aggregates if not one.is_invertible)
+        return self._regrouped(
+            f"{self._as_state(changes)} UNION ALL SELECT {self._listed}{lost} FROM {state}"
+        )
 
     def _as_state(self, rows: str) -> str:
         """Each weighted row as a group, and then the values that it takes from aggregates that are not invertible."""
@@ -132,12 +156,10 @@ class Merging:
         for at, one in enumerate(self.view.aggregates):
             function = "sum" if one.function == "count" else one.function
             values.append(f"CAST({function}(parts.s{at}) AS {one.type}) AS s{at}")
-            if function != "sum":
-                dirty.append(
-                    f"{function}(lost{at}) {'<=' if function == 'min' else '>='} {function}(parts.s{at})"
-                )
-            elif not one.is_invertible:
-                dirty.append(f"bool_or(lost{at} IS NOT NULL)")
+            if one.is_invertible:
+                continue
+            reaches = f"{function}(lost{at}) {'<=' if function == 'min' else '>='} {function}(parts.s{at})"
+            dirty.append(f"bool_or(lost{at} IS NOT NULL)" if function == "sum" else reaches)
         if dirty:
             values.append(f"coalesce(sum(parts.n) > 0 AND ({' OR '.join(dirty)}), false) AS is_dirty")
         return f"SELECT {', '.join(values)} FROM ({groups}) AS parts GROUP BY {', '.join(self._identity('parts'))}"

@@ -6,7 +6,8 @@ Leaves to others: privileges, which are checked for the user's own text.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import Key
@@ -17,6 +18,7 @@ from ...sql.explain import parse_explain
 from ...sql.isolation import Isolation
 from ...sql.lexer import Lexeme, significant
 from ...sql.references import Reference, Sort, references
+from ...sql.remembering import by_text
 from ...sql.statement import Statement
 from ...transactions.transactions import tables_of
 from ...types import quote_identifier
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
     from ...results.result import Result
     from ..context import Context
 
+_statement = by_text(Statement)
 _BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
 
 
@@ -51,13 +54,15 @@ def run_merged(context: Context, statement: Statement, run: Callable[[Statement]
     }
     if not usable:
         return None
-    try:
-        with at_position(None):
-            result = run(Statement(_rewritten(statement.text, lexemes, relations, usable)))
-    except (DataError, ProgrammingError):
-        # An expression may fail for a row that is gone, or the job may have replaced the tables.
-        if _has_work_in_duckdb(context):
-            raise
+    rewritten = partial(_rewritten, statement.text, lexemes, relations, usable)
+    texts = [rewritten(is_optimistic=False)]
+    # Without the view's table a query plans faster, and need not flush that table's memtables. Its error must come
+    # before any row, which another branch of a UNION could give.
+    can_retry = not _has_work_in_duckdb(context)
+    is_spared = all(len(one.view.sources) == 1 for one in usable.values() if one.view.may_be_dirty)
+    if can_retry and is_spared and all(one.upper != "UNION" for one in lexemes):
+        texts.insert(0, rewritten(is_optimistic=True))
+    if (result := _first_result(dict.fromkeys(texts), run, can_retry=can_retry)) is None:
         return None
     if context.gateway.catalog.version != catalog.version and any(
         (now := views.built(key)) is None or now.state != storage.state for key, storage in usable.items()
@@ -65,6 +70,20 @@ def run_merged(context: Context, statement: Statement, run: Callable[[Statement]
         result.close()  # Its snapshot may have writes that were no longer captured.
         return None
     return result
+
+
+def _first_result(
+    texts: Iterable[str], run: Callable[[Statement], Result], *, can_retry: bool
+) -> Result | None:
+    for text in texts:
+        try:
+            with at_position(None):
+                return run(_statement(text))
+        except (DataError, ProgrammingError):
+            # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
+            if not can_retry:
+                raise
+    return None
 
 
 def _query_start(statement: Statement) -> int:
@@ -117,9 +136,8 @@ def _fits(context: Context, storage: ViewStorage) -> bool:
         return False
     # Joining a table that the transaction has changed would copy it.
     written = tables_of(whole for whole, _ in transaction.locked)
-    return not storage.view.reads_tables or not (
-        written & storage.deltas.keys() or (sessions and sessions.changed)
-    )
+    reads_tables = storage.view.may_be_dirty or len(storage.view.sources) > 1
+    return not reads_tables or not (written & storage.deltas.keys() or (sessions and sessions.changed))
 
 
 def _has_work_in_duckdb(context: Context) -> bool:
@@ -135,13 +153,18 @@ def _rewritten(
     lexemes: Sequence[Lexeme],
     relations: Mapping[Key, Sequence[Reference]],
     views: Mapping[Key, ViewStorage],
+    *,
+    is_optimistic: bool,
 ) -> str:
     """The query with a CTE for each of these views."""
     for one in sorted(
         (one for key in views for one in relations[key] if one.name[1:]), key=lambda one: -one.start
     ):
         sql = sql[: one.start] + quote_identifier(one.name[-1]) + sql[one.end :]
-    ctes = ", ".join(f"{quote_identifier(key[1])} AS ({one.read_sql})" for key, one in views.items())
+    ctes = ", ".join(
+        f"{quote_identifier(key[1])} AS ({one.read_sql(is_optimistic=is_optimistic)})"
+        for key, one in views.items()
+    )
     if lexemes[0].upper != "WITH":
         return f"{sql[: lexemes[0].start]}WITH {ctes} {sql[lexemes[0].start :]}"
     end = lexemes[lexemes[1].upper == "RECURSIVE"].end

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import SCHEMA, Key, delta_name, digest
@@ -33,6 +32,7 @@ class ViewStorage:
 
     def __init__(self, catalog: Catalog, view: ViewDefinition, basis: object, settings: Settings) -> None:
         self.view = view
+        self._texts: dict[bool, str] = {}
         self.settings = self.relevant(settings)
         owner = digest((catalog.database_id, basis, self.settings))
         self.deltas = {one.table.key: delta_name(owner, one.table.key) for one in view.sources}
@@ -53,10 +53,11 @@ class ViewStorage:
             self.view, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
         )
 
-    @cached_property
-    def read_sql(self) -> str:
-        """A query for the view's rows."""
-        return self.merging(self.state).read()
+    def read_sql(self, *, is_optimistic: bool) -> str:
+        """As `Merging.read`."""
+        if is_optimistic not in self._texts:
+            self._texts[is_optimistic] = self.merging(self.state).read(is_optimistic=is_optimistic)
+        return self._texts[is_optimistic]
 
 
 class IncrementalViews:

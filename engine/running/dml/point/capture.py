@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from ....catalog.capture import Capture, delta_columns, delta_id, delta_place
+from ....catalog.capture import Capture, delta_columns, delta_id
 from ....shards.names import user_table
 from ....storage.operations import CAPTURED, Operation
 from ....transactions.transactions import note_append
@@ -45,7 +45,7 @@ class PointCapture:
             transaction.write_set(number).captured.append(Operation(CAPTURED, [*self._key, values]))
         for delta, layout, positions in self._deltas:
             if changed is None or any(at in changed for at in positions):
-                place, id_ = delta_place(delta, number), delta_id(transaction.log_id)
+                place, id_ = delta.placements[0], delta_id(transaction.log_id)
                 note_append(transaction, delta, place)
                 writes = transaction.write_set(place)
                 for weight, row in rows:

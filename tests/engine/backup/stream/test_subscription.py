@@ -79,8 +79,10 @@ def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeyp
         run(connection, "UPDATE other SET v = repeat(v, 2000)", "DELETE FROM t WHERE id = 2")
         monkeypatch.setattr(subscription, "LEAST_MEMORY_BYTES", 32 << 20)
         monkeypatch.setattr("duckraft.engine.backup.stream.copies.MOST", 1 << 20)
-        made, make = [], subscription.Copy
-        monkeypatch.setattr(subscription, "Copy", lambda *given: made.append(given[-1]) or make(*given))
+        made, make = [], subscription.Copy.__init__
+        monkeypatch.setattr(
+            subscription.Copy, "__init__", lambda *given: made.append(given[-1]) or make(*given)
+        )
         assert [[row[0] for _, row in changes] for changes in told(connection, start, "t")] == [[1], [2]]
         assert made[0] == 32 << 20 < made[1]
         assert copies(connection) == []

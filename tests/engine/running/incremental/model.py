@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from contextlib import suppress
 from random import Random
@@ -20,6 +21,8 @@ TABLES = (
     "INSERT INTO kinds VALUES (0, 'a', 1), (1, 'b', 2), (2, 'a', NULL), (3, NULL, 4)",
 )
 
+_TIMES = ["NULL", *(f"'2026-01-01 0{hour}:{minute}:00'" for hour in range(4) for minute in (10, 50))]
+_FRACTION = re.compile(r"-?\d+\.\d+")
 _FACTS = {
     "keys": ["f.k", "f.s", "f.id % 3", "date_trunc('hour', f.ts)", "f.v > 3", "coalesce(f.s, '-') || f.k"],
     "numbers": ["f.v", "f.d", "f.f", "f.v * f.k", "f.d + 1"],
@@ -81,7 +84,7 @@ def change(random: Random) -> str:
         return "NULL" if random.random() < 0.15 else random.randrange(limit)
 
     def fact(key):
-        text, at = random.choice(("'a'", "'b'", "'c'", "NULL")), f"'2026-01-01 0{random.randrange(6)}:30:00'"
+        text, at = random.choice(("'a'", "'b'", "'c'", "NULL")), random.choice(_TIMES)
         values = key, number(5), number(), random.randrange(900) / 100, random.randrange(64) / 8, text, at
         return f"({', '.join(map(str, values))})"
 
@@ -172,12 +175,8 @@ class Round:
             session.execute(change(self.random)).close()
 
     def check(self, session, name) -> None:
-        """Intervals are compared as texts, since 30 days equal a month."""
         sql = self.views[name]
-        found, wanted = (
-            Counter(session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {rows}").fetchall())
-            for rows in (name, f"({sql})")
-        )
+        found, wanted = (texts_of(session, rows) for rows in (name, f"({sql})"))
         assert found == wanted, f"{sql}: too many {found - wanted}, missing {wanted - found}"
         self.counts["comparisons"] += 1
 
@@ -186,6 +185,14 @@ class Round:
         for name in self.views:
             self.check(session, name)
             assert is_stored(session, name), self.views[name]
+
+
+def texts_of(session, relation: str) -> Counter:
+    """Its rows as texts, since 30 days equal a month. The last digits of an average depend on a query's plan."""
+    rows = session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {relation}").fetchall()
+    return Counter(
+        tuple(f"{float(one):.12g}" if _FRACTION.fullmatch(one or "") else one for one in row) for row in rows
+    )
 
 
 def is_stored(session, name: str) -> bool:

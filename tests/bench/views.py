@@ -1,0 +1,273 @@
+"""Incremental materialized views: whether they equal their queries under faults, and what they cost and save."""
+
+from __future__ import annotations
+
+import itertools
+import multiprocessing
+import random
+import statistics
+import tempfile
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.proxy.client import connect_remote
+from tests.cluster.processes import PATIENCE_S
+from tests.engine.running.incremental import model
+
+from .mirror import cluster_of, where
+
+READ_RATIO, WRITE_RATIO = 20, 0.7
+_VIEWS_AT_ONCE = 10
+_COUNTED = ("changes", "rollbacks", "compactions", "comparisons")
+_UNAVAILABLE = ("08", "40", "55P03", "57P")
+
+
+@click.group()
+def views():
+    """Incremental materialized views."""
+
+
+@views.command("random")
+@click.option("--views", "count", default=200, show_default=True)
+@click.option("--changes", default=10_000, show_default=True)
+@click.option("--nodes", type=click.Choice(["2", "4"]), help="On two groups; otherwise embedded.")
+@click.option("--seed", default=0, show_default=True)
+def random_command(count, changes, nodes, seed):
+    """Generated views under random changes and SIGKILLs, ten at a time. Fails at the first that differs."""
+    seeds = range(seed, seed + count // _VIEWS_AT_ONCE)
+    place, counts = (
+        _on_groups(int(nodes), seeds, changes // len(seeds))
+        if nodes
+        else _embedded(seeds, changes // len(seeds))
+    )
+    figures = ", ".join(f"{counts[name]} {name}" for name in (*_COUNTED, "SIGKILLs"))
+    click.echo(f"{count} views, {place}: {figures}; every view equaled its query")
+
+
+def _play(one, session, changes, progress=lambda: None):
+    """A round to its end, or what is left of it after a kill."""
+    one.create(session)
+    for name in one.views:
+        one.check(session, name)
+        if not model.is_stored(session, name):  # Its creation was interrupted.
+            session.execute(f"REFRESH MATERIALIZED VIEW {name}").close()
+    while one.counts["changes"] < changes:
+        one.step(session)
+        progress()
+    one.check_all(session)
+    one.drop(session)
+
+
+def _life(folder, seed, changes, shared):
+    one = model.Round(seed, _VIEWS_AT_ONCE)
+    one.counts.update(dict(zip(_COUNTED, shared, strict=True)))
+    one.random.seed(f"{seed} {shared[0]}")
+
+    def progress():
+        shared[:] = [one.counts[name] for name in _COUNTED]
+
+    with Database.open(folder, threads=1) as database:
+        _play(one, database.session(), changes, progress)
+        progress()
+
+
+def _embedded(seeds, changes):
+    counts, processes = Counter(), multiprocessing.get_context("spawn")
+    with tempfile.TemporaryDirectory() as folder:
+        with Database.open(folder) as database:
+            for sql in model.TABLES:
+                database.session().execute(sql)
+        for seed in seeds:
+            shared = processes.Array("i", len(_COUNTED), lock=False)
+            for killed_at in (*sorted(random.sample(range(changes), 2)), None):
+                (life := processes.Process(target=_life, args=(folder, seed, changes, shared))).start()
+                while life.is_alive() and (killed_at is None or shared[0] < killed_at):
+                    life.join(0.05)
+                life.join(random.uniform(0, 1))
+                if life.exitcode:
+                    raise SystemExit(1)
+                counts["SIGKILLs"] += life.is_alive()
+                life.kill()
+                life.join()
+            counts.update(dict(zip(_COUNTED, shared, strict=True)))
+    return "embedded", counts
+
+
+def _on_groups(nodes, seeds, changes):
+    counts = Counter()
+    with cluster_of(nodes) as operator, ThreadPoolExecutor(1) as killer:
+        members = list(operator.cluster.nodes.values())
+        for sql in model.TABLES:
+            operator.ask(sql)
+
+        def kill(one, killed_at):
+            while one.counts["changes"] < killed_at and not one.counts["is_over"]:
+                time.sleep(0.1)
+            (victim := random.choice(members)).kill()
+            victim.start()
+            operator.wait_until_complete()
+
+        for seed in seeds:
+            one = model.Round(seed, _VIEWS_AT_ONCE)
+            killed = killer.submit(kill, one, random.randrange(changes * 9 // 10))
+            try:
+                _persist(one, members, changes, killed)
+            finally:
+                one.counts["is_over"] = 1
+            killed.result()
+            counts += one.counts + Counter(SIGKILLs=1)
+            click.echo(f"  seed {seed} is done", err=True)
+        return where(operator), counts
+
+
+def _persist(one, members, changes, killed):
+    """Play a round by any node that answers."""
+    for attempt in itertools.count():
+        try:
+            url = random.choice(members).place.url_for(PATIENCE_S)
+            with connect_remote(url) as database, database.session() as session:
+                return _play(one, session, changes)
+        except Error as error:
+            if not error.sqlstate.startswith(_UNAVAILABLE) or attempt > 5:
+                raise
+            one.counts["is_over"] = 1
+            killed.result()
+    return None
+
+
+_EVENTS = "(id BIGINT PRIMARY KEY, created TIMESTAMP, customer INTEGER, kind VARCHAR, amount DECIMAL(9, 2))"
+_ROWS = """
+    SELECT range, TIMESTAMP '2026-01-01' + to_milliseconds(range * 150), hash(range) % 100000,
+        ['click', 'view', 'sale', 'refund'][1 + range % 4], hash(range + 1) % 100000 / 100 FROM range({}, {})
+"""
+_ROLLUP = """
+    SELECT date_trunc('hour', created) AS hour, count(*) AS events, sum(amount) AS total, avg(amount) AS mean,
+        min(amount) AS least, max(amount) AS most FROM {} GROUP BY 1
+"""
+
+
+@views.command()
+@click.option("--rows", default=50_000_000, show_default=True)
+@click.option("--seconds", default=30, show_default=True)
+def rollup(rows, seconds):
+    """Read an hourly rollup and run its query, in turn, under 1,000 writes a second."""
+    with tempfile.TemporaryDirectory() as folder, Database.open(folder) as database:
+        session, times_s = database.session(), {"FROM hourly": [], _ROLLUP.format("events"): []}
+        session.execute(f"CREATE TABLE events {_EVENTS}")
+        for first in range(0, rows, 5_000_000):
+            session.execute(f"INSERT INTO events {_ROWS.format(first, min(rows, first + 5_000_000))}")
+        session.execute("CHECKPOINT")
+        built_s = _timed(
+            session, f"CREATE INCREMENTAL MATERIALIZED VIEW hourly AS {_ROLLUP.format('events')}"
+        )
+        with _writing(database, rows) as written:
+            began_s = time.monotonic()
+            while time.monotonic() < began_s + seconds:
+                for sql, count in zip(times_s, (5, 1), strict=True):
+                    for _ in range(count):
+                        time.sleep(0.1)
+                        times_s[sql].append(_timed(session, sql))
+            rate = len(written) / (time.monotonic() - began_s)
+        found, wanted = (model.texts_of(session, f"({sql})") for sql in times_s)
+        read_s, query_s = map(statistics.median, times_s.values())
+        click.echo(
+            f"{rows} rows in {len(found)} hours, built in {built_s:.1f} s, {rate:.0f} writes/s:"
+            f" view {read_s * 1e3:.0f} ms (mean {statistics.mean(times_s['FROM hourly']) * 1e3:.0f}),"
+            f" query {query_s * 1e3:.0f} ms,"
+            f" ratio {query_s / read_s:.1f} (goal {READ_RATIO}); rows {'equal' if found == wanted else 'DIFFER'}"
+        )
+        raise SystemExit(found != wanted)
+
+
+def _timed(session, sql):
+    began_s = time.monotonic()
+    session.execute(sql).fetchall()
+    return time.monotonic() - began_s
+
+
+def _write(session, table, key):
+    """Eight in ten insert the next event. The others update or delete a recent one."""
+    chance, recent = random.random(), key - random.randrange(1, 50_000)
+    if chance < 0.8:
+        created = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(1767225600 + key * 0.15))
+        row = [key, created, key % 100_000, "sale", f"{random.randrange(100_000) / 100:.2f}"]
+        session.execute(f"INSERT INTO {table} VALUES (?, ?, ?, ?, ?)", row)
+    elif chance < 0.9:
+        session.execute(f"UPDATE {table} SET amount = amount + 1 WHERE id = ?", [recent])
+    else:
+        session.execute(f"DELETE FROM {table} WHERE id = ?", [recent])
+
+
+@contextmanager
+def _writing(database, first, clients=2, each=10):
+    """A thousand single-row statements a second, so many in each transaction; gives the list of their keys."""
+    starts, written, is_over, began_s = itertools.count(first, each), [], threading.Event(), time.monotonic()
+
+    def write():
+        session = database.session()
+        for start in starts:
+            if is_over.wait(max(0, began_s + (start - first) / 1000 - time.monotonic())):
+                return
+            session.execute("BEGIN")
+            for key in range(start, start + each):
+                _write(session, "events", key)
+            session.execute("COMMIT")
+            written.extend(range(start, start + each))
+
+    with ThreadPoolExecutor(clients) as pool:
+        writers = [pool.submit(write) for _ in range(clients)]
+        try:
+            yield written
+        finally:
+            is_over.set()
+        for writer in writers:
+            writer.result()
+
+
+@views.command()
+@click.option("--runs", default=5, show_default=True)
+def writes(runs):
+    """Point writes and loads in turn: with the rollup, beside it, and in a database without views."""
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        Database.open(Path(folder, "plain")) as plain,
+        Database.open(Path(folder, "viewed")) as viewed,
+    ):
+        sides = [(plain.session(), "events"), (viewed.session(), "events"), (viewed.session(), "others")]
+        for session, table in sides:
+            session.execute(f"CREATE TABLE {table} {_EVENTS}")
+            session.execute(f"INSERT INTO {table} {_ROWS.format(0, 1_000_000)}")
+        viewed.session().execute(f"CREATE INCREMENTAL MATERIALIZED VIEW hourly AS {_ROLLUP.format('events')}")
+
+        def points(session, table, first):
+            for key in range(first, first + 5000):
+                _write(session, table, key)
+
+        def load(session, table, first):
+            session.execute(f"INSERT INTO {table} {_ROWS.format(first, first + 2_000_000)}")
+
+        first = 1_000_000
+        for name, work, count in (("point writes", points, 5000), ("loads", load, 2_000_000)):
+            rates = [[] for _ in sides]
+            for _ in range(runs):
+                for (session, table), side in zip(sides, rates, strict=True):
+                    began_s = time.monotonic()
+                    work(session, table, first)
+                    side.append(count / (time.monotonic() - began_s))
+                    if session is sides[1][0]:  # Else the next side would pay for it.
+                        compacted_s = _timed(session, "REFRESH MATERIALIZED VIEW hourly")
+                first += count
+            alone, with_view, beside = map(statistics.median, rates)
+            click.echo(
+                f"{name}: {alone:.0f} rows/s without a view; with the rollup {with_view / alone:.2f} of that"
+                f" (goal {WRITE_RATIO}), on another table {beside / alone:.2f};"
+                f" compacting {count} rows takes {compacted_s:.2f} s"
+            )
