@@ -41,8 +41,8 @@ _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
 """Rows are looked at every tenth of their TTL, within these bounds. No job waits longer for its first run."""
 _COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
 """Between two compactions of a view, and between two looks at one without deltas."""
-_COMPACTION_REST = 15
-"""Unmerged deltas cost a reader little, so compaction gets only a small share of the time."""
+_COMPACTION_REST = 9
+"""As `_REST`, for all compactions together. Unmerged deltas cost a reader little."""
 
 _Key = tuple[str, str]
 _CLEANUP = ("", ""), TableOptions()
@@ -102,8 +102,16 @@ class Jobs:
             wait_s = _WAIT_MAX_S if job is None else self._due_s[job] - time.monotonic()
             if job is None or wait_s > 0:
                 self._changed.wait(min(wait_s, _WAIT_MAX_S))
-            else:
-                self._due_s[job] = self._run_once(*job) + time.monotonic()
+                continue
+            began_s = time.monotonic()
+            self._due_s[job] = self._run_once(*job) + time.monotonic()
+            if job[1].is_incremental:
+                self._rest_compactions(time.monotonic() - began_s)
+
+    def _rest_compactions(self, took_s: float) -> None:
+        until_s = time.monotonic() + min(_COMPACTION_REST * took_s, _WAIT_MAX_S)
+        jobs = sorted((job for job in self._due_s if job[1].is_incremental), key=self._due_s.__getitem__)
+        self._due_s |= {job: max(self._due_s[job], until_s + 1e-6 * turn) for turn, job in enumerate(jobs)}
 
     def _schedule(self) -> None:
         options = committed_options(self._gateway.catalog)
@@ -137,14 +145,13 @@ class Jobs:
             if message != status.error and not self._is_closed:
                 log.warning('job of "%s": %s', key[1], message, exc_info=failure is not error)
             self._statuses[key] = replace(status, error=message)
-            rest_s = max(_IDLE_COMPACTION_S, _COMPACTION_REST * (time.monotonic() - began_s))
-            return min(rest_s if is_compaction else wait_s, _WAIT_MAX_S)
+            return _IDLE_COMPACTION_S if is_compaction else min(wait_s, _WAIT_MAX_S)
         took_s = time.monotonic() - began_s
         if rows is None:
             return wait_s
         self._statuses[key] = JobStatus(began_at, took_s, rows if options.query else rows + status.rows)
         if is_compaction:
-            return min(max(wait_s if rows else _IDLE_COMPACTION_S, _COMPACTION_REST * took_s), _WAIT_MAX_S)
+            return wait_s if rows else _IDLE_COMPACTION_S
         if not options.ttl:
             return max(wait_s - took_s, _WAIT_MIN_S)
         return _REST * took_s if rows >= BATCH_ROWS else max(wait_s, _REST * took_s)

@@ -25,7 +25,7 @@ from tests.engine.running.incremental import model
 from .mirror import cluster_of, where
 
 READ_RATIO, WRITE_RATIO = 20, 0.7
-_VIEWS_AT_ONCE = 10
+_VIEWS_AT_ONCE = 5
 _COUNTED = ("changes", "rollbacks", "compactions", "comparisons")
 _UNAVAILABLE = ("08", "40", "55P03", "57P")
 
@@ -41,7 +41,7 @@ def views():
 @click.option("--nodes", type=click.Choice(["2", "4"]), help="On two groups; otherwise embedded.")
 @click.option("--seed", default=0, show_default=True)
 def random_command(count, changes, nodes, seed):
-    """Generated views under random changes and SIGKILLs, ten at a time. Fails at the first that differs."""
+    """Generated views under random changes and SIGKILLs, five at a time. Fails at the first that differs."""
     seeds = range(seed, seed + count // _VIEWS_AT_ONCE)
     place, counts = (
         _on_groups(int(nodes), seeds, changes // len(seeds))
