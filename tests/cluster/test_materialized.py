@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from duckraft.proxy.client import connect_remote
+from tests.engine.running.incremental.model import assert_current, is_stored, rows
 
 from .operations import operated, wait_for
 from .processes import PATIENCE_S
 
+_TOTALS = "SELECT count(*) AS n, max(id) AS last FROM t"
 _INSERT = "INSERT INTO t SELECT range FROM range({}, {})"
 
 
@@ -19,6 +21,7 @@ def test_jobs_go_on_at_the_next_primary(tmp_path):
                 "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)",
                 "CREATE MATERIALIZED VIEW counted REFRESH EVERY '1 second' AS SELECT count(*) AS n FROM t",
                 "CREATE MATERIALIZED VIEW ids SHARD BY HASH (id) AS SELECT id FROM t WITH NO DATA",
+                f"CREATE INCREMENTAL MATERIALIZED VIEW current AS {_TOTALS}",
                 "BEGIN",
                 _INSERT.format(0, 10),
                 "REFRESH MATERIALIZED VIEW ids",
@@ -36,4 +39,13 @@ def test_jobs_go_on_at_the_next_primary(tmp_path):
         other.ask(_INSERT.format(10, 12))
         other.ask("INSERT INTO brief VALUES (now()), (now() + INTERVAL 1 DAY)")
         wait_for(lambda: other.ask("SELECT n, (SELECT count(*) FROM brief) FROM counted") == [(12, 1)])
+        with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
+            assert_current(session, "current", _TOTALS)
+            (group,), *_ = other.ask("SELECT group_name FROM duckraft.groups")
+            for placement in (f"ON GROUPS ({group})", "ON ALL NODES"):
+                other.ask(f"ALTER TABLE t SHARD BY HASH (id) {placement}")
+                other.ask("DELETE FROM t WHERE id = (SELECT max(id) FROM t)")
+                assert rows(session, "FROM current") == rows(session, _TOTALS)
+            wait_for(lambda: is_stored(session, "current"))
+            assert rows(session, "DELETE FROM t WHERE id = 9", "FROM current") == [(9, 8)]
         assert operator.cluster.bugs() == []

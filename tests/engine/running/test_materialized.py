@@ -109,7 +109,7 @@ def test_without_data_it_cannot_be_read(database, session):
         ("CREATE MATERIALIZED VIEW n REFRESH EVERY 'often' AS SELECT 1 AS a", "22023"),
         ("CREATE MATERIALIZED VIEW n AS WITH gone AS (DELETE FROM t RETURNING id) FROM gone", "42P17"),
         ("CREATE MATERIALIZED VIEW n (a INT)", "42601"),
-        ("CREATE INCREMENTAL MATERIALIZED VIEW n AS FROM t", "0A000"),
+        ("CREATE INCREMENTAL MATERIALIZED VIEW n AS FROM t WITH NO DATA", "0A000"),
         ("REFRESH m", "42601"),
     ],
 )

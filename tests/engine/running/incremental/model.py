@@ -199,3 +199,18 @@ def is_stored(session, name: str) -> bool:
     """Whether a query of a view reads its state."""
     plan = "".join(str(row) for row in session.execute(f"EXPLAIN FROM {name}").fetchall())
     return "state_" in plan or SCHEMA in plan
+
+
+def rows(session, *statements):
+    """Those of the last statement."""
+    return [session.execute(sql).fetchall() for sql in statements][-1]
+
+
+def create(session, name: str, sql: str) -> None:
+    session.execute(f"CREATE INCREMENTAL MATERIALIZED VIEW {name} AS {sql}").close()
+
+
+def assert_current(session, name: str, sql: str) -> None:
+    """It equals its query, and not because that was run."""
+    assert texts_of(session, name) == texts_of(session, f"({sql})")
+    assert is_stored(session, name)

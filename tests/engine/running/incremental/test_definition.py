@@ -1,0 +1,88 @@
+"""Which queries an incremental view takes, and that it understands them as DuckDB does."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.errors import Error
+
+from .model import assert_current, create, rows
+
+pytestmark = pytest.mark.sql
+
+
+@pytest.fixture
+def session(database):
+    session = database.session()
+    rows(
+        session,
+        "CREATE TABLE t (id INT PRIMARY KEY, k INT, v INT, p STRUCT(x INT), e ENUM('b', 'a'), i INTERVAL)",
+        "CREATE TABLE u (k INT, name VARCHAR COLLATE nocase, twice AS (2 * k)) REFERENCE",
+        "INSERT INTO t SELECT range, range % 3, range, {x: range % 2}, 'a', '1 day' FROM range(9)",
+        "INSERT INTO u VALUES (1, 'a'), (2, 'B')",
+    )
+    return session
+
+
+@pytest.mark.quick_cases(3)
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "FROM t",
+        "SELECT t.* EXCLUDE (p) REPLACE (v + 1 AS v), u.k AS uk FROM main.t JOIN u USING (k) WHERE main.t.id > 0",
+        "SELECT v * 2 AS w, list_transform([1, 2], lambda x: x + k) AS l FROM t WHERE w > 2",
+        "SELECT count(*) FROM t",
+        "SELECT sum(v), min(e), max(p) FROM t WHERE id < 0",
+        "SELECT 1 AS one, count(*) FROM t WHERE id < 0 GROUP BY 1",
+        "SELECT k % 2 AS odd, p.x, sum(v) AS total, total / count(*) AS mean FROM t GROUP BY ALL",
+        "SELECT k + 1 AS n, {k: k, most: max(v)} AS both FROM t GROUP BY t.k HAVING k > 0",
+        "SELECT k, sum(v) AS v FROM t GROUP BY k HAVING v > 9",
+        "SELECT DISTINCT count(*) FROM t GROUP BY k",
+        "SELECT k FROM t GROUP BY k",
+    ],
+)
+def test_it_means_what_its_query_means(session, sql):
+    create(session, "m", sql)
+    rows(session, "DELETE FROM t WHERE id IN (0, 8)", "UPDATE t SET k = 2, e = 'b' WHERE id = 4")
+    assert_current(session, "m", sql)
+    rows(session, "REFRESH MATERIALIZED VIEW m")
+    assert_current(session, "m", sql)
+    assert session.execute("FROM m").columns == session.execute(sql).columns
+
+
+@pytest.mark.quick_cases(4)
+@pytest.mark.parametrize(
+    ("sql", "construct"),
+    [
+        ("SELECT t.id FROM t LEFT JOIN u USING (k)", "LEFT JOIN"),
+        ("SELECT t.id FROM t ASOF JOIN u USING (k)", "ASOF JOIN"),
+        ("SELECT id FROM t WHERE k IN (SELECT k FROM u)", "a subquery"),
+        ("SELECT id FROM (FROM t)", "a subquery"),
+        ("SELECT k FROM t UNION ALL SELECT k FROM u", "UNION"),
+        ("WITH c AS (FROM t) FROM c", "WITH"),
+        ("SELECT rank() OVER (ORDER BY v) FROM t", "a window function"),
+        ("SELECT id FROM t ORDER BY id", "ORDER BY"),
+        ("SELECT id FROM t LIMIT 1", "LIMIT"),
+        ("SELECT DISTINCT ON (k) id FROM t", "DISTINCT ON"),
+        ("SELECT k, count(*) FROM t GROUP BY ROLLUP (k)", "ROLLUP"),
+        ("SELECT count(DISTINCT k) FROM t", "count() with DISTINCT"),
+        ("SELECT median(v) FROM t", "the aggregate median()"),
+        ("SELECT avg(i) FROM t", "INTERVAL"),
+        ("SELECT id FROM t WHERE random() < 0.5", "random()"),
+        ("SELECT id, now() FROM t", "now()"),
+        ("SELECT id, current_date FROM t", "current_date"),
+        ("SELECT unnest([k, v]) FROM t", "unnest()"),
+        ("SELECT t FROM t", "whole row"),
+        ("SELECT max(COLUMNS('k')) FROM t", "COLUMNS"),
+        ("SELECT name FROM u", "collation"),
+        ("SELECT twice FROM u", "generated column"),
+        ("FROM range(3)", "a table function"),
+        ("FROM duckraft.tables", "not a table"),
+    ],
+)
+def test_what_cannot_be_maintained_is_refused_by_name(database, session, sql, construct):
+    with pytest.raises(Error) as raised:
+        create(session, "m", sql)
+    assert (raised.value.sqlstate, construct in raised.value.message) == ("0A000", True), raised.value.message
+    assert not database.catalog.options
+    rows(session, "CREATE TABLE m (a INT)")
