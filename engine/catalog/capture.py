@@ -43,12 +43,13 @@ def capture_of(catalog: Catalog, table: Table) -> Capture | None:
     """None if nobody wants the rows of this local table."""
     if catalog.table(*table.key) is None:
         return None
-    ending, columns = delta_name("", table.key).removeprefix("delta_"), _typed(table.columns)
     deltas = tuple(
         one
         for one in catalog.ready_tables()
+        if one.schema == SCHEMA
+        and one.name.endswith(f"_{digest(table.key)}")
         # After DDL on the table a delta table may no longer fit, but then no view reads it.
-        if one.schema == SCHEMA and one.name.endswith(ending) and _typed(delta_columns(one)) <= columns
+        and _typed(delta_columns(one)) <= _typed(table.columns)
     )
     is_wanted = is_streamed(catalog, table.key)
     return Capture(is_wanted, deltas) if is_wanted or deltas else None

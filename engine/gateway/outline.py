@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from ..catalog.capture import SCHEMA
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..lazy import dataclass
@@ -168,7 +169,10 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
     """The outline, while the context lasts. The caller holds a lock, as for `scratch`."""
     with scratch(gateway, name) as connection:
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
-        definitions = [_exportable(gateway, one) for one in _definitions(gateway, connection)]
+        # What incremental views store is valid only in this database, and jobs build it again.
+        definitions = [
+            _exportable(gateway, one) for one in _definitions(gateway, connection) if one.schema != SCHEMA
+        ]
         duck.execute(connection, f"USE {name}")
         made, missing = _make(connection, definitions)
         duck.execute(connection, "USE memory")

@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.subscriber import batch, worker
 from duckraft.proxy.node.repeating import until
+from tests.engine.running.incremental.model import assert_current, create
 
 from .publisher import PATIENCE_S
 
@@ -27,16 +28,20 @@ def test_rows_are_copied_and_then_followed(mirror):
     )
     mirror.check("t", "shop.lines")
     assert mirror.database.catalog.listed_table("shop", "lines").shard_key == ("b", "a")
+    session, totals = mirror.database.session(), "SELECT v, count(*) AS n, sum(id) AS total FROM t GROUP BY v"
+    create(session, "totals", totals)
     mirror.publisher.run(
         "INSERT INTO t VALUES (0, NULL); UPDATE t SET v = 'new' WHERE id % 3 = 0; DELETE FROM t WHERE id % 5 = 0;"
         "UPDATE t SET id = -id WHERE id % 7 = 0; DELETE FROM shop.lines WHERE a = 1; UPDATE shop.lines SET b = 'y'"
     )
     mirror.check("t", "shop.lines")
+    assert_current(session, "totals", totals)
     mirror.publisher.run(
         "INSERT INTO t VALUES (5, 'gone'); TRUNCATE t, shop.lines; INSERT INTO t VALUES (1, 'again')"
     )
     mirror.check("t", "shop.lines")
     assert mirror.rows("FROM t") == [(1, "again")]
+    assert_current(session, "totals", totals)
 
 
 def test_unchanged_toast_values_are_kept(mirror):
