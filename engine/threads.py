@@ -6,7 +6,10 @@ wait for it later keeps one that has begun, since there is no other; who needs i
 
 from __future__ import annotations
 
+import atexit
+import os
 import threading
+import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -64,3 +67,18 @@ def meanwhile(work: Callable[[], _T], name: str) -> Callable[[], _T]:
     except OperationalError:
         return work
     return outcome
+
+
+_closed_at_exit: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
+
+
+def close_at_exit(service: Any) -> None:
+    """Have its `close` called then: a daemon thread that returns from DuckDB any later aborts the process."""
+    _closed_at_exit[service] = os.getpid()
+
+
+@atexit.register
+def _close_services() -> None:
+    for service, process in list(_closed_at_exit.items()):
+        if process == os.getpid():
+            service.close()

@@ -8,7 +8,7 @@ Leaves to others: running the operations, and the transaction, whose rollback cl
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 
 BEFORE_NEW_ROWS = duck.FIRST_NEW_ROW - 1
 _OLD, _TRIAL = 'temp.main."duckraft old rows"', 'temp.main."duckraft upserted rows"'
-_NUMBER = '"duckraft row number"'
 
 
 class RowChanges:
@@ -53,7 +52,9 @@ class RowChanges:
         self._table = table
         self._target = table_on(number, table.schema, table.name)
         self._has_numbers = all(one.name.lower() != "rowid" for one in table.columns)
-        self._kept = ", ".join([f"{'rowid' if self._has_numbers else 0} AS {_NUMBER}", *_names(columns)])
+        self._copied = {one.name: f"c{at}" for at, one in enumerate(columns)}
+        copied = (f", {quote_identifier(name)} AS {copy}" for name, copy in self._copied.items())
+        self._kept = f"{'rowid' if self._has_numbers else 0} AS number{''.join(copied)}"
         self._temporary: list[str] = []
         self._only_deletes = self._has_numbers
         self._last = BEFORE_NEW_ROWS
@@ -74,7 +75,7 @@ class RowChanges:
         rows = f"SELECT {self._kept} FROM {reached.rows}"
         if _OLD in self._temporary or not self._only_deletes:
             self._create(_OLD, f"SELECT {self._kept} FROM {self._target} LIMIT 0")
-            is_first = f"{_NUMBER} <= {self._last} AND {_NUMBER} NOT IN (SELECT {_NUMBER} FROM {_OLD})"
+            is_first = f"number <= {self._last} AND number NOT IN (SELECT number FROM {_OLD})"
             sql = f"{reached.prefix}\nINSERT INTO {_OLD} FROM ({rows}\n) WHERE {is_first}"
         else:
             self._temporary.append(_OLD)
@@ -89,16 +90,20 @@ class RowChanges:
     def query(self, columns: Sequence[Column]) -> str:
         """One for the net changes of some of the columns, each after its weight: 1 if it was added, -1 if removed."""
         names = [f"v{at}" for at in range(len(columns))]
-        casts = (
-            f"CAST({quote_identifier(one.name)} AS {one.type})" for one in columns
-        )  # For aggregate states.
-        values = "".join(f", {cast} AS {name}" for cast, name in zip(casts, names, strict=True))
-        new, old = (f"SELECT CAST({weight} AS BIGINT) AS weight{values} FROM" for weight in (1, -1))
+
+        def select(weight: int, sources: Iterable[str]) -> str:
+            casts = (
+                f"CAST({sql} AS {one.type})" for sql, one in zip(sources, columns, strict=True)
+            )  # For states.
+            values = "".join(f", {cast} AS {name}" for cast, name in zip(casts, names, strict=True))
+            return f"SELECT CAST({weight} AS BIGINT) AS weight{values} FROM"
+
+        new, old = select(1, _names(columns)), select(-1, (self._copied[one.name] for one in columns))
         parts = [] if self._only_deletes else [f"{new} {self._target}"]
         if self._has_numbers and parts:
             parts[0] += f" WHERE rowid > {self._last}"
             if _OLD in self._temporary:
-                parts.append(f"{new} {self._target} WHERE rowid IN (SELECT {_NUMBER} FROM {_OLD})")
+                parts.append(f"{new} {self._target} WHERE rowid IN (SELECT number FROM {_OLD})")
         if _OLD in self._temporary:
             parts.append(f"{old} {_OLD}")
         if len(parts) == 1 and columns:

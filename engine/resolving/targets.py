@@ -84,7 +84,7 @@ def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:
         return Head(len(words))  # Of roles, alerts, secrets.
-    if "MATERIALIZED" in words[1:at]:
+    if "MATERIALIZED" in words[1:at] and words[1] != "INCREMENTAL":
         kind = "TABLE"  # Its query does not look in its own schema first, as a view's does.
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):

@@ -21,7 +21,7 @@ from ..errors import DataError, as_error
 from ..services.jobs import JobStatus
 from ..services.sessions import Client
 from ..shards.names import user_table
-from ..threads import join_canceling, start_thread
+from ..threads import close_at_exit, join_canceling, start_thread
 from ..transactions.transactions import DDL_WAIT_S
 from ..types import quote_identifier, quote_string
 from .derived_tables import owner_of
@@ -62,6 +62,7 @@ class Jobs:
         self._due_s: dict[tuple[_Key, TableOptions], float] = {}
         self._statuses = gateway.job_statuses
         self._cleaned_version = -1
+        close_at_exit(self)
 
     def wake(self) -> None:
         """Look at the options again, if this is the primary. Raises errors.Error."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 
+from ..access.roles import RELATION
 from ..catalog.capture import Key
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions, set_clause
@@ -16,6 +17,7 @@ from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..results.result import Result
 from ..services.sessions import Client
 from ..shards.names import user_table
+from ..sql.bodies import qualified
 from ..sql.materialized import ViewStatement, parse_view_statement
 from ..sql.statement import Statement
 from ..storage import interruption
@@ -83,8 +85,19 @@ def _create(context: Context, parsed: ViewStatement) -> None:
 
 
 def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
+    gateway, sql = context.gateway, parsed.view_sql
+    if (schema := gateway.schema_and_name(parsed.names[0])[0]).lower() != "main":
+        # A view looks in its own schema first. Written out, its names cannot come to mean other tables.
+        own = {
+            name
+            for kind, place, name in gateway.catalog.objects()
+            if (kind, place) == (RELATION, schema.lower())
+        }
+        sql = sql.removesuffix(parsed.query) + qualified(
+            parsed.query, lambda name: schema if name.lower() in own else ""
+        )
     with as_one(context):
-        context.run(parsed.view_sql).close()
+        context.run(sql).close()
         context.run(f"ALTER VIEW {target} SET (incremental = true)").close()
     try:
         context.run(f"REFRESH MATERIALIZED VIEW {target}").close()

@@ -51,5 +51,8 @@ def object_name(text: str, kind: str) -> tuple[str, ...]:
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper == kind:
             found = name_at(lexemes, index + 1)
-            return found[0] if found is not None else ("",)
+            strings = [
+                one.string for one in lexemes[index + 1 : index + 2] if one.string
+            ]  # DuckDB takes one, too.
+            return found[0] if found is not None else (*strings, "")[:1]
     return ("",)

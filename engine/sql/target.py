@@ -7,7 +7,18 @@ from .names import name_at
 
 _DEFINING = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
 _BEFORE_KIND = frozenset(
-    {"OR", "REPLACE", "TEMP", "TEMPORARY", "PERSISTENT", "UNIQUE", "UNLOGGED", "ON", "MATERIALIZED"}
+    {
+        "OR",
+        "REPLACE",
+        "TEMP",
+        "TEMPORARY",
+        "PERSISTENT",
+        "UNIQUE",
+        "UNLOGGED",
+        "ON",
+        "INCREMENTAL",
+        "MATERIALIZED",
+    }
 )
 _BEHIND_VERB = {
     "INSERT": ("OR", "REPLACE", "IGNORE", "INTO"),

@@ -21,6 +21,7 @@ from ..gateway.gateway import Gateway
 from ..services.subscriptions import NewSubscription, SubscriptionStatus
 from ..sql.names import folded
 from ..storage import interruption
+from ..threads import close_at_exit
 from . import origins, records, schema, source
 from .connection import Connection, SourceError, address_of
 from .pgoutput import lsn_text
@@ -35,6 +36,7 @@ class SubscriptionService:
     """Implements `SubscriptionControl`. Safe for threads."""
 
     def __init__(self, gateway: Gateway, open_session: OpenSession) -> None:
+        close_at_exit(self)
         self._gateway, self._open_session = gateway, open_session
         self._statement = interruption.CancellableLock()
         """Held for a whole statement, which may wait for the source."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ..catalog.capture import SCHEMA
 from ..catalog.table_options import set_clause
 from ..coordination.cluster_settings import replicas_of
 from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
@@ -39,9 +38,6 @@ def _definitions(gateway: Gateway) -> list[Row]:
     texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
     texts += _options(gateway)
     texts += [(view, left_out(view)) for view in made.missing]
-    texts = [
-        (one, text) for one, text in texts if SCHEMA not in (one.schema, one.name)
-    ]  # Jobs rebuild these.
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
 
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import PurePath
 
-from ..access.roles import BACKUP_ROLE
+from ..access.roles import BACKUP_ROLE, NO_USER
+from ..catalog import capture
+from ..catalog.catalogs import MAKER
 from ..errors import ProgrammingError
 from ..gateway.home import HOME
 from ..gateway.own_settings import OWN
@@ -76,6 +78,12 @@ def check_target(statement: Statement) -> None:
     parts = found[0] if statement.object_kind == "SCHEMA" else found[0][:-1]
     if SCHEMA in (part.lower() for part in parts):
         raise _refused(lexemes[first])
+
+
+def check_may_create_in(schema: str) -> None:
+    """Refuse users the schema of incremental views: a table there would get the changed rows of any other."""
+    if schema.lower() == capture.SCHEMA and MAKER.get() not in ("", NO_USER):
+        raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 
 
 def _refused(lexeme: Lexeme) -> ProgrammingError:

@@ -195,6 +195,8 @@ class MergedLogs:
             is_left = log.parts.pop(entry.ends, None) is not None
             if entry.decides or not entry.ends:
                 parts.append(entry)
+            elif entry.log not in map(str.lower, prepared_in(entry.ends)):
+                raise _lacks(entry.log, "has a transaction whose coordinator was not upgraded yet")
             elif is_left and entry.log in wanted and decider_of(entry.ends).lower() in self._late:
                 raise _lacks(decider_of(entry.ends), "was not capturing when it decided a transaction")
             self.position = max(self.position, entry.key)

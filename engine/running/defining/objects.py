@@ -19,6 +19,7 @@ from ...sql.bodies import definition_kind
 from ...sql.names import check_spelling, object_name
 from ...sql.statement import Statement
 from ...storage import duck
+from ...system_tables.protection import check_may_create_in
 from ...types import Parameters, quote_identifier
 from .renewed_indexes import indexes_renewed
 
@@ -51,6 +52,7 @@ def create_definition(
         duck.execute(connections.gateway, sql, parameters)
         return Result((), tag)
     schema, last = _place(gateway, kind, name)
+    check_may_create_in(last if kind == "SCHEMA" else schema)
     definition = Definition(kind, schema, last, sql)
     same = [known.name for known in gateway.catalog.definitions if known.key == definition.key]
     check_spelling(last, same)

@@ -60,7 +60,7 @@ def set_view_options(context: Context, view: Definition, sql: str, action: Seque
     """Run `ALTER VIEW … SET (incremental = true)`, or its RESET."""
     options = TableOptions()
     if _boolean("incremental", _parse(sql, action, ("incremental",))["incremental"] or "false"):
-        from ..incremental.definition import analyze, query_of  # Late: few databases have such views.
+        from ..incremental.analysis import analyze, query_of  # Late: few databases have such views.
 
         permission.check(context, Statement(query_of(view)))
         analyze(context.gateway, view)

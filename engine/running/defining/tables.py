@@ -39,6 +39,7 @@ from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
 from ...storage import duck
+from ...system_tables.protection import check_may_create_in
 from ...types import Parameters, quote_identifier
 from ..dml.job import Load
 from ..dml.load import load
@@ -170,6 +171,7 @@ def _new_table(
 ) -> Table:
     """A table as it enters the catalog, placed beside the one that it is to be co-located with, or its parents."""
     schema, name = gateway.schema_and_name(create.name)
+    check_may_create_in(schema)
     partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
     beside = [table for partner in partners if partner and (table := gateway.find_table(partner))]
     # A table of this name that was dropped may have left its shadow.

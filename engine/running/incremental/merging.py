@@ -19,7 +19,7 @@ from ...catalog.capture import DELTA_COLUMNS, Key
 from ...lazy import dataclass
 from ...shards.names import user_table
 from ...types import Column, quote_identifier
-from .definition import Aggregate, ViewDefinition, slot, weight
+from .definition import Aggregate, Source, ViewDefinition, weight
 
 DELTA_ID, _DELTA_WEIGHT = (quote_identifier(one.name) for one in DELTA_COLUMNS)
 _CHANGES, _MERGED = '"view changes"', '"view groups"'
@@ -27,11 +27,15 @@ _CHANGES, _MERGED = '"view changes"', '"view groups"'
 
 @dataclass(frozen=True, slots=True)
 class Merging:
-    """state, deltas: the full names of a view's tables, the latter by the key of their source."""
+    """state, deltas: the full names of a view's tables, the latter by the key of their source.
+
+    is_netted: deltas that cancel out are dropped first, so that no expression fails for a row that has come and gone.
+    """
 
     view: ViewDefinition
     state: str
     deltas: Mapping[Key, str]
+    is_netted: bool = False
 
     @property
     def state_columns(self) -> list[Column]:
@@ -39,12 +43,12 @@ class Merging:
         aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.view.aggregates))
         return [*self.view.keys, Column("n", "BIGINT"), *aggregates]
 
-    def read(self, *, is_optimistic: bool) -> str:
-        """A query for the rows of the view. is_optimistic: it fails, before its first row, if a group is dirty."""
+    def read(self, *, is_guarded: bool) -> str:
+        """A query for the rows of the view. is_guarded: it fails, before its first row, if a group is dirty."""
         view = self.view
         if not view.is_grouped:
             rows = self._ungrouped()
-        elif is_optimistic and view.may_be_dirty:
+        elif is_guarded and view.may_be_dirty:
             rows = self._unless_dirty()
         else:
             rows = self._current(self._changes(), self.state, "n > 0")
@@ -86,17 +90,29 @@ class Merging:
 
     def _rows(self, changed: int | None = None) -> str:
         """Those of the tables now, or one term of their change. changed: the source whose deltas it has."""
-        view, sql = self.view, self.view.rows
+        view, relations = self.view, []
         for at, source in enumerate(view.sources):
             columns = "".join(f"{quote_identifier(one.name)}, " for one in source.columns)
-            name, delta = quote_identifier(weight(at)), self.deltas[source.table.key]
+            name, delta = quote_identifier(weight(at)), self._delta(source)
             relation = f"SELECT {columns}CAST(1 AS BIGINT) AS {name} FROM {user_table(source.table)}"
             if at == changed:
                 relation = f"SELECT {columns}{_DELTA_WEIGHT} AS {name} FROM {delta}"
             elif changed is not None and at > changed:
                 relation += f" UNION ALL SELECT {columns}-{_DELTA_WEIGHT} FROM {delta}"
-            sql = sql.replace(slot(at), f"({relation})")
-        return f"SELECT * FROM ({sql}) AS weighted({', '.join([self._keys, *view.arguments, 'w'])})"
+            relations.append(f"({relation})")
+        return f"SELECT * FROM ({view.rows_of(relations)}) AS weighted({', '.join([self._keys, *view.arguments, 'w'])})"
+
+    def _delta(self, source: Source) -> str:
+        name = self.deltas[source.table.key]
+        if not self.is_netted or not source.columns:
+            return name
+        keys = [(quote_identifier(one.name), one.type) for one in source.columns]
+        total = f"CAST(sum({_DELTA_WEIGHT}) AS BIGINT)"
+        # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
+        values = "".join(f"CASE WHEN {total} <> 0 THEN deltas.{key} END AS {key}, " for key, _ in keys)
+        grouping = ", ".join(_exactly([(f"deltas.{key}", kind) for key, kind in keys]))
+        netted = f"SELECT {values}{total} AS {_DELTA_WEIGHT} FROM {name} AS deltas GROUP BY {grouping}"
+        return f"(FROM ({netted}) WHERE {_DELTA_WEIGHT} <> 0)"
 
     def _changes(self) -> str:
         return " UNION ALL ".join(self._rows(at) for at in range(len(self.view.sources)))
@@ -178,15 +194,19 @@ class Merging:
         return f"WITH {_CHANGES} AS MATERIALIZED ({net}) SELECT {self._keys}{copies} FROM ({counted}) WHERE n > 0"
 
     def _identity(self, alias: str) -> Sequence[str]:
-        """What tells groups apart. Rows that are not grouped must keep values that are equal but look different."""
+        """What tells groups apart."""
         keys = [(f"{alias}.{one.name}", one.type) for one in self.view.keys]
-        inexact = [key for key, kind in keys if "INTERVAL" in kind or "VARIANT" in kind]
-        texts = [] if self.view.is_grouped else [f"CAST({key} AS VARCHAR)" for key in inexact]
-        return [*(key for key, _ in keys), *texts]
+        return [key for key, _ in keys] if self.view.is_grouped else _exactly(keys)
 
     def _same(self, left: str, right: str) -> str:
         pairs = zip(self._identity(left), self._identity(right), strict=True)
         return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in pairs)
+
+
+def _exactly(values: Sequence[tuple[str, str]]) -> list[str]:
+    """Expressions that come with their types, and what tells apart equal values that look different."""
+    texts = (f"CAST({sql} AS VARCHAR)" for sql, kind in values if "INTERVAL" in kind)
+    return [*(sql for sql, _ in values), *texts]
 
 
 def _term(aggregate: Aggregate) -> str:

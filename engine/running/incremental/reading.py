@@ -55,14 +55,13 @@ def run_merged(context: Context, statement: Statement, run: Callable[[Statement]
     if not usable:
         return None
     rewritten = partial(_rewritten, statement.text, lexemes, relations, usable)
-    texts = [rewritten(is_optimistic=False)]
-    # Without the view's table a query plans faster, and need not flush that table's memtables. Its error must come
-    # before any row, which another branch of a UNION could give.
-    can_retry = not _has_work_in_duckdb(context)
-    is_spared = all(len(one.view.sources) == 1 for one in usable.values() if one.view.may_be_dirty)
-    if can_retry and is_spared and all(one.upper != "UNION" for one in lexemes):
-        texts.insert(0, rewritten(is_optimistic=True))
-    if (result := _first_result(dict.fromkeys(texts), run, can_retry=can_retry)) is None:
+    texts, can_retry = [rewritten(is_netted=True)], not _has_work_in_duckdb(context)
+    if can_retry:
+        # A guarded query has no use for the view's table, so it plans faster and flushes none of that table's writes.
+        # Its error must come before any row, which another branch of a UNION could give.
+        is_spared = all(len(one.view.sources) == 1 for one in usable.values() if one.view.may_be_dirty)
+        texts.insert(0, rewritten(is_guarded=is_spared and all(one.upper != "UNION" for one in lexemes)))
+    if (result := _first_result(texts, run, can_retry=can_retry)) is None:
         return None
     if context.gateway.catalog.version != catalog.version and any(
         (now := views.built(key)) is None or now.state != storage.state for key, storage in usable.items()
@@ -122,7 +121,8 @@ def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence
 def _fits(context: Context, storage: ViewStorage) -> bool:
     """Whether the session can read a view's stored rows."""
     transactions = context.connections.transactions
-    if storage.relevant(transactions.deviating()) != storage.settings:
+    is_hidden = any(name in context.temporaries for _, name in storage.deltas)
+    if is_hidden or storage.relevant(transactions.deviating()) != storage.settings:
         return False
     if (transaction := transactions.explicit) is None:
         return True
@@ -153,18 +153,14 @@ def _rewritten(
     lexemes: Sequence[Lexeme],
     relations: Mapping[Key, Sequence[Reference]],
     views: Mapping[Key, ViewStorage],
-    *,
-    is_optimistic: bool,
+    **form: bool,
 ) -> str:
-    """The query with a CTE for each of these views."""
+    """The query with a CTE for each of these views. form: the arguments of `read_sql`."""
     for one in sorted(
         (one for key in views for one in relations[key] if one.name[1:]), key=lambda one: -one.start
     ):
         sql = sql[: one.start] + quote_identifier(one.name[-1]) + sql[one.end :]
-    ctes = ", ".join(
-        f"{quote_identifier(key[1])} AS ({one.read_sql(is_optimistic=is_optimistic)})"
-        for key, one in views.items()
-    )
+    ctes = ", ".join(f"{quote_identifier(key[1])} AS ({one.read_sql(**form)})" for key, one in views.items())
     if lexemes[0].upper != "WITH":
         return f"{sql[: lexemes[0].start]}WITH {ctes} {sql[lexemes[0].start :]}"
     end = lexemes[lexemes[1].upper == "RECURSIVE"].end

@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import SCHEMA, Key, delta_name, digest
 from ...errors import Error, ProgrammingError
 from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
-from .definition import OWN_FUNCTIONS, ViewDefinition, analyze, refusal
+from .analysis import OWN_FUNCTIONS, analyze, refusal
+from .definition import ViewDefinition
 from .merging import Merging
 
 if TYPE_CHECKING:
@@ -32,7 +34,7 @@ class ViewStorage:
 
     def __init__(self, catalog: Catalog, view: ViewDefinition, basis: object, settings: Settings) -> None:
         self.view = view
-        self._texts: dict[bool, str] = {}
+        self._texts: dict[tuple[bool, bool], str] = {}
         self.settings = self.relevant(settings)
         owner = digest((catalog.database_id, basis, self.settings))
         self.deltas = {one.table.key: delta_name(owner, one.table.key) for one in view.sources}
@@ -53,11 +55,13 @@ class ViewStorage:
             self.view, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
         )
 
-    def read_sql(self, *, is_optimistic: bool) -> str:
+    def read_sql(self, *, is_guarded: bool = False, is_netted: bool = False) -> str:
         """As `Merging.read`."""
-        if is_optimistic not in self._texts:
-            self._texts[is_optimistic] = self.merging(self.state).read(is_optimistic=is_optimistic)
-        return self._texts[is_optimistic]
+        if (form := (is_guarded, is_netted)) not in self._texts:
+            self._texts[form] = replace(self.merging(self.state), is_netted=is_netted).read(
+                is_guarded=is_guarded
+            )
+        return self._texts[form]
 
 
 class IncrementalViews:
@@ -122,5 +126,13 @@ def _basis(catalog: Catalog, definition: Definition, view: ViewDefinition) -> ob
     """All in the catalog that the rows of a view depend on, but for the rows of its tables."""
     text, names = definition.sql.lower(), {one.table.key[1] for one in view.sources}
     tables = [(table.key, table.version) for table in catalog.listed_tables() if table.key[1] in names]
-    used = [one.sql for one in catalog.definitions if one.kind in ("TYPE", "MACRO") and one.key[2] in text]
+    used = [
+        one.sql
+        for one in catalog.definitions
+        if (
+            one.key[2] in text
+            if one.kind in ("TYPE", "MACRO")
+            else one.kind == "VIEW" and one.key[2] in names
+        )
+    ]
     return definition.schema, definition.sql, tables, used

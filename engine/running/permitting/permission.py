@@ -18,9 +18,8 @@ from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
 from ...access.principal import Anybody, Principal, RolePrincipal
 from ...access.rights import Right
 from ...access.roles import NO_USER
-from ...catalog.capture import SCHEMA
 from ...catalog.catalogs import MAKER
-from ...errors import Error, ProgrammingError
+from ...errors import Error
 from ...gateway.own_settings import OWN
 from ...lazy import regex
 from ...services.access_control import EMBEDDED
@@ -30,7 +29,6 @@ from ...sql.lexer import Kind, Lexeme, scan, significant
 from ...sql.listed import without_rows
 from ...sql.several import one_by_one
 from ...sql.statement import Statement
-from ...sql.target import name_of_target
 from ..duckdb_settings import parts_of
 from .uses import unreadable
 
@@ -98,15 +96,6 @@ def admit(context: Context, statement: Statement) -> None:
         closed_files.check(sql)
 
 
-def _check_leaves_stored_views(statement: Statement) -> None:
-    """Whoever could create a table in that schema would get the changed rows of any other."""
-    if SCHEMA in statement.written.lower() and statement.kind is not StatementKind.QUERY:
-        lexemes = significant(statement.text)
-        names = [*(one.identifier for one in lexemes), *(name_of_target(statement.text) or ())]
-        if SCHEMA in map(str.lower, names):
-            raise ProgrammingError(f"permission denied for schema {SCHEMA}", sqlstate="42501")
-
-
 def check(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError unless the session's client may run a statement."""
     sql = statement.written
@@ -114,7 +103,6 @@ def check(context: Context, statement: Statement) -> None:
     if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
         context.may_read_files = True
         return
-    _check_leaves_stored_views(statement)
     permissions = context.gateway.permissions
     catalog = context.gateway.catalog
     principal = _principal(context)

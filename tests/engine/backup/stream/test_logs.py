@@ -13,6 +13,7 @@ from duckraft.engine.archive.records import Encoder, Kind
 from duckraft.engine.archive.timeline import Segment, Timeline
 from duckraft.engine.backup.stream import logs
 from duckraft.engine.catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
+from duckraft.engine.errors import OperationalError
 from duckraft.engine.groups.names import name_for
 from duckraft.engine.groups.steps import HOME
 from duckraft.engine.storage.operations import CAPTURED, Operation, encode
@@ -140,5 +141,5 @@ def test_a_planted_fault_is_found(tmp_path, monkeypatch, target, name, fault):
             check(seed, tmp_path)
 
     monkeypatch.setattr(target, name, fault)
-    with pytest.raises(AssertionError):
+    with pytest.raises((AssertionError, OperationalError)):
         check_some()

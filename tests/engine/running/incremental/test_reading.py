@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
+
 import pytest
 
 import duckraft
@@ -59,21 +63,23 @@ def test_its_name_means_nothing_else_than_without_stored_rows(session):
 
 @pytest.mark.sql
 def test_an_expression_that_fails_only_for_a_row_that_is_gone_fails_nobody(session):
-    sql = "SELECT sum(CAST(v AS TINYINT)) AS total FROM t"
+    sql = "SELECT sum(CAST(v AS TINYINT)) AS total FROM t WHERE CAST(v AS TINYINT) > 0"
     create(session, "small", sql)
     rows(session, "INSERT INTO t VALUES (4, 1, 1000, 0)")
     with pytest.raises(Error, match="1000"):
         rows(session, "FROM small")
     assert rows(session, "DELETE FROM t WHERE id = 4", "FROM small") == [(60,)]
-    rows(session, "REFRESH MATERIALIZED VIEW small")
+    assert rows(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM t", "FROM small") == [(60,)]
+    rows(session, "COMMIT", "REFRESH MATERIALIZED VIEW small")
     assert_current(session, "small", sql)
 
 
 @pytest.mark.sql
-def test_each_time_zone_gets_its_own_days(session):
-    days = "SELECT CAST(date_trunc('day', created) AS DATE)::VARCHAR AS day, count(*) AS n FROM e GROUP BY 1"
-    rows(session, "SET TimeZone = 'Asia/Tokyo'", "CREATE TABLE e (created TIMESTAMPTZ)")
-    rows(session, "INSERT INTO e VALUES ('2026-01-01 20:00:00+00')")
+@pytest.mark.parametrize("time", ["created", "to_timestamp(seconds)"])
+def test_each_time_zone_gets_its_own_days(session, time):
+    days = f"SELECT CAST(date_trunc('day', {time}) AS DATE)::VARCHAR AS day, count(*) AS n FROM e GROUP BY 1"
+    rows(session, "SET TimeZone = 'Asia/Tokyo'", "CREATE TABLE e (created TIMESTAMPTZ, seconds BIGINT)")
+    rows(session, "INSERT INTO e VALUES ('2026-01-01 20:00:00+00', 1767297600)")
     create(session, "days", days)
     assert (rows(session, "FROM days"), is_stored(session, "days")) == ([("2026-01-02", 1)], True)
     assert rows(session, "SET TimeZone = 'UTC'", "FROM days") == [("2026-01-01", 1)]
@@ -118,6 +124,7 @@ def test_privileges_are_those_of_a_view_and_its_tables_are_closed(database, sess
         "REFRESH MATERIALIZED VIEW m",
         "CREATE INCREMENTAL MATERIALIZED VIEW mine AS FROM t",
         f"FROM pg_incremental.{delta}",
+        "CREATE SCHEMA IF NOT EXISTS 'pg_incremental'",
         f"CREATE TABLE pg_incremental.my{delta} (a BIGINT, b BIGINT, v INT)",
     ):
         with pytest.raises(Error) as raised:
@@ -126,3 +133,24 @@ def test_privileges_are_those_of_a_view_and_its_tables_are_closed(database, sess
     rows(session, "GRANT SELECT ON m TO ada", "GRANT INSERT ON t TO ada")
     rows(ada, "INSERT INTO t VALUES (4, 2, 1, 0)")
     assert (rows(ada, "SELECT sum(n) FROM m"), is_stored(ada, "m")) == ([(4,)], True)
+
+
+@pytest.mark.sql
+def test_a_temporary_table_does_not_stand_in_for_the_views(session):
+    rows(session, "DELETE FROM t WHERE id = 1", "CREATE TEMP TABLE t AS SELECT 1 AS k, 0 AS v, 0.0 AS f")
+    assert rows(session, "SELECT least FROM m WHERE k = 1") == [(20,)]
+
+
+@pytest.mark.slow
+def test_a_program_that_never_closes_its_connection_ends_well():
+    program = f"""if True:
+        import duckraft
+        from duckraft.engine.running import jobs
+        jobs._COMPACTION_S = jobs._IDLE_COMPACTION_S = jobs._COMPACTION_REST = 0
+        connection = duckraft.connect()
+        for sql in {(*TABLE, f"CREATE INCREMENTAL MATERIALIZED VIEW m AS {TOTALS}")}:
+            connection.execute(sql)
+        connection.execute("DELETE FROM t")
+    """
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    assert subprocess.run([sys.executable, "-c", program], env=environment, timeout=60).returncode == 0

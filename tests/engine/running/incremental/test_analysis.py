@@ -39,6 +39,11 @@ def session(database):
         "SELECT k, sum(v) AS v FROM t GROUP BY k HAVING v > 9",
         "SELECT DISTINCT count(*) FROM t GROUP BY k",
         "SELECT k FROM t GROUP BY k",
+        "SELECT 1 FROM t GROUP BY ALL",
+        "SELECT 1, count(*) FROM t WHERE id < 0 GROUP BY ALL",
+        "SELECT to_json(struct_pack(k, n := count(*))) FROM t GROUP BY k",
+        "SELECT CAST(k * 100 AS TINYINT), (t.v + 1) * 2, count(*) FROM t GROUP BY k, v + 1 HAVING k < 2",
+        "SELECT list_transform([1], lambda x: x + k), count(*) FROM t GROUP BY k",
     ],
 )
 def test_it_means_what_its_query_means(session, sql):
@@ -72,6 +77,7 @@ def test_it_means_what_its_query_means(session, sql):
         ("SELECT id, now() FROM t", "now()"),
         ("SELECT id, current_date FROM t", "current_date"),
         ("SELECT unnest([k, v]) FROM t", "unnest()"),
+        ("SELECT v.sum() FROM t", "write sum("),
         ("SELECT t FROM t", "whole row"),
         ("SELECT max(COLUMNS('k')) FROM t", "COLUMNS"),
         ("SELECT name FROM u", "collation"),
@@ -86,3 +92,12 @@ def test_what_cannot_be_maintained_is_refused_by_name(database, session, sql, co
     assert (raised.value.sqlstate, construct in raised.value.message) == ("0A000", True), raised.value.message
     assert not database.catalog.options
     rows(session, "CREATE TABLE m (a INT)")
+
+
+def test_names_mean_what_they_mean_in_a_view(database, session):
+    rows(session, "CREATE SCHEMA s", "CREATE TABLE s.t AS SELECT 7 AS v", "CREATE VIEW s.u AS SELECT 1 AS k")
+    with pytest.raises(Error, match="not a table"):
+        create(session, "s.m", "SELECT k FROM u")
+    rows(session, "SET search_path = 's'")
+    create(session, "m", "SELECT sum(v) AS total FROM t")
+    assert_current(database.session(), "s.m", "SELECT 7")
