@@ -101,12 +101,7 @@ class Gateway:
         self.catalogs = Catalogs(store, catalog)
         self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
-        self.transactions.indexes_written = self.expression_indexes.written
-        self.transactions.layout = lambda: self.catalog.resharding.layout
-        self.transactions.closed_tables = lambda: closed_tables(self.catalog)
-        self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
-        self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
-        self.transactions.catalog_version = lambda: self.catalogs.in_force.version
+        self._inform_transactions()
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)
@@ -151,6 +146,15 @@ class Gateway:
         """Once it was given a size."""
         self.scratch = Scratch.open(directory)
         duck.execute(instance, f"SET GLOBAL temp_directory = {quote_string(str(self.scratch.path))}")
+
+    def _inform_transactions(self) -> None:
+        """Their layer cannot ask the catalog itself."""
+        self.transactions.indexes_written = self.expression_indexes.written
+        self.transactions.layout = lambda: self.catalog.resharding.layout
+        self.transactions.closed_tables = lambda: closed_tables(self.catalog)
+        self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
+        self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
+        self.transactions.catalog_version = lambda: self.catalogs.in_force.version
 
     @classmethod
     def open_with(

@@ -39,6 +39,9 @@ CHUNK_BYTES = 8 << 20
 
 _COMPRESSED_FROM_BYTES = 4096
 _BATCH_ROWS = 16_384
+_ROW_GROUP_ROWS, _NARROW_COLUMNS = 122_880, 8
+"""Narrow rows come in batches of a whole row group, which DuckDB inserts a third faster."""
+_FIXED_WIDTH = regex(r"\w*INT|U?INTEGER|DECIMAL\(\d+,\d+\)|DOUBLE|FLOAT|BOOLEAN|UUID|DATE|TIME[A-Z_ ]*")
 _NEW_FILE = f"BLOCK_SIZE 16384, STORAGE_VERSION '{duck.STORAGE_VERSION}'"
 _QUOTED = regex(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _ENUM_COLUMN = regex(r"""ENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
@@ -61,7 +64,7 @@ def arrow_carries(types: Iterable[str]) -> bool:
 
 
 def rows_of(
-    connection: duck.Connection, query: str, types: Iterable[str], *, whole: bool = False
+    connection: duck.Connection, query: str, types: Sequence[str], *, whole: bool = False
 ) -> Iterator[Rows]:
     """The rows of a query in chunks, in order; none if it has no rows.
 
@@ -70,7 +73,9 @@ def rows_of(
     open transaction sees.
     """
     if arrow_carries(types):
-        yield from _arrow_chunks(duck.arrow_stream(connection, query, None, _BATCH_ROWS), whole)
+        is_narrow = len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
+        batch_rows = _ROW_GROUP_ROWS if is_narrow else _BATCH_ROWS
+        yield from _arrow_chunks(duck.arrow_stream(connection, query, None, batch_rows), whole)
         return
     beside = connection.cursor()
     try:

@@ -233,7 +233,7 @@ def _writing(database, first, clients=2, each=10):
 
 
 @views.command()
-@click.option("--runs", default=5, show_default=True)
+@click.option("--runs", default=7, show_default=True)
 def writes(runs):
     """Point writes and loads in turn: with the rollup, beside it, and in a database without views."""
     with (

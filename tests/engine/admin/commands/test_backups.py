@@ -40,7 +40,7 @@ def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> N
         audited = [row for (row,) in db.run("SELECT statement FROM duckraft.audit")]
         assert f"SET GLOBAL archive = '{db.location}'" in audited
     with Database.open(tmp_path / "data") as database, database.session() as session:
-        for name, value in zip(OF_ARCHIVE, (str(db.location), "", "90d", "90min"), strict=True):
+        for name, value in zip(OF_ARCHIVE, (str(db.location), "", "90d", "90min", ""), strict=True):
             for sql in (
                 f"SHOW {name}",
                 f"SELECT current_setting('{name}')",
