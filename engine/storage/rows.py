@@ -73,7 +73,7 @@ def rows_of(
     open transaction sees.
     """
     if arrow_carries(types):
-        is_narrow = len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
+        is_narrow = 0 < len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
         batch_rows = _ROW_GROUP_ROWS if is_narrow else _BATCH_ROWS
         yield from _arrow_chunks(duck.arrow_stream(connection, query, None, batch_rows), whole)
         return

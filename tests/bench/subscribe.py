@@ -53,6 +53,7 @@ def subscribe(nodes, scale, seconds):
             connection.subscribe(*TABLES, snapshot=True) as subscription,
         ):
             _apply(tables, next(subscription))
+            run(10)  # Capture begins with a new catalog, and so with an empty row cache.
             captured = run(seconds // 3)
             _catch_up(connection, subscription, tables, [])
             running = pool.submit(run, seconds)
