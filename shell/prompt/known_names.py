@@ -12,6 +12,7 @@ from dataclasses import field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row, quote_identifier
 
@@ -127,7 +128,11 @@ def read_version(query: Query) -> int:
 
 def tables_of(catalog: Catalog) -> list[Relation]:
     """The tables of a database in this process, at no cost."""
-    return [Relation(one.schema, one.name, "table", one.columns) for one in catalog.listed_tables()]
+    return [
+        Relation(one.schema, one.name, "table", one.columns)
+        for one in catalog.listed_tables()
+        if one.schema != SCHEMA
+    ]
 
 
 def read_tables(query: Query) -> list[Relation]:

@@ -38,13 +38,17 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
             "SUBSCRIBE requires the line protocol",
             hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
         )
-    if statement.object_kind == "POSITION":
-        return _position(context, statement)
-    asked = parse_subscribe(statement.text, parameters)
+    if statement.object_kind == "POSITION" and len(significant(statement.text)) < 3:
+        archiver = gateway.shared(Archiver)
+        name = archiver.timeline().name
+        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
     if context.connections.transactions.explicit is not None:
         raise ProgrammingError(
             "SUBSCRIBE cannot run inside a transaction", sqlstate="25001", hint="Commit or roll back first."
         )
+    if statement.object_kind == "POSITION":
+        return _positions_of(context, parse_names(statement.text, 3))
+    asked = parse_subscribe(statement.text, parameters)
     forwarding.catch_up(context)
     keys = [_key(context, name, is_past=asked.position is not None) for name in asked.names]
     if len(set(keys)) < len(keys):
@@ -92,14 +96,12 @@ def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
             session.execute(_asking(gateway, keys)).close()
 
 
-def _position(context: Context, statement: Statement) -> Result:
-    """SUBSCRIBE POSITION, on the primary."""
+def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
+    """SUBSCRIBE POSITION OF, on the primary."""
     gateway = context.gateway
     archiver = gateway.shared(Archiver)
     name = archiver.timeline().name
-    if len(significant(statement.text)) < 3:
-        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
-    keys = [_key(context, one, is_past=False) for one in parse_names(statement.text, 3)]
+    keys = [_key(context, one, is_past=False) for one in names]
     Subscriber(gateway, context.client, keys).check()
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
     _capture(gateway, keys, is_needed=is_distributed)
