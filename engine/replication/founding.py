@@ -129,4 +129,8 @@ def _leave_behind(new: Path) -> None:
     if catalog.archive.location:
         log.warning("the new cluster has no archive; use SET GLOBAL archive to start a timeline for it")
     if catalog.position or catalog.archive.location:
-        store.save(replace(catalog, position=0, archive=replace(catalog.archive, location="", timeline="")))
+        store.save(
+            replace(
+                catalog, position=0, archive=replace(catalog.archive, location="", timeline="", capture="")
+            )
+        )

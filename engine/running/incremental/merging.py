@@ -110,7 +110,8 @@ class Merging:
         total = f"CAST(sum({_DELTA_WEIGHT}) AS BIGINT)"
         # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
         values = "".join(f"CASE WHEN {total} <> 0 THEN deltas.{key} END AS {key}, " for key, _ in keys)
-        grouping = ", ".join(_exactly([(f"deltas.{key}", kind) for key, kind in keys]))
+        texts = [f"CAST(deltas.{key} AS VARCHAR)" for key, kind in keys if "INTERVAL" in kind]
+        grouping = ", ".join([*(f"deltas.{key}" for key, _ in keys), *texts])
         netted = f"SELECT {values}{total} AS {_DELTA_WEIGHT} FROM {name} AS deltas GROUP BY {grouping}"
         return f"(FROM ({netted}) WHERE {_DELTA_WEIGHT} <> 0)"
 
@@ -194,19 +195,15 @@ class Merging:
         return f"WITH {_CHANGES} AS MATERIALIZED ({net}) SELECT {self._keys}{copies} FROM ({counted}) WHERE n > 0"
 
     def _identity(self, alias: str) -> Sequence[str]:
-        """What tells groups apart."""
-        keys = [(f"{alias}.{one.name}", one.type) for one in self.view.keys]
-        return [key for key, _ in keys] if self.view.is_grouped else _exactly(keys)
+        """Rows that are equal count as the same, such as those with 30 days and with a month.
+
+        Telling them apart would leave rows behind: DuckDB may skip an UPDATE to an equal value, but not on replay.
+        """
+        return [f"{alias}.{one.name}" for one in self.view.keys]
 
     def _same(self, left: str, right: str) -> str:
         pairs = zip(self._identity(left), self._identity(right), strict=True)
         return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in pairs)
-
-
-def _exactly(values: Sequence[tuple[str, str]]) -> list[str]:
-    """Expressions that come with their types, and what tells apart equal values that look different."""
-    texts = (f"CAST({sql} AS VARCHAR)" for sql, kind in values if "INTERVAL" in kind)
-    return [*(sql for sql, _ in values), *texts]
 
 
 def _term(aggregate: Aggregate) -> str:

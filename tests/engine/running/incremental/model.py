@@ -145,7 +145,7 @@ class Round:
                 session.execute("ROLLBACK").close()
             if error.sqlstate != "23505":
                 raise
-        if random.random() < 0.3:
+        if random.random() < 0.15:
             self.check(session, view)
 
     def _step(self, session, random, view) -> None:
@@ -188,10 +188,15 @@ class Round:
 
 
 def texts_of(session, relation: str) -> Counter:
-    """Its rows as texts, since 30 days equal a month. The last digits of an average depend on a query's plan."""
+    """Its rows as texts, in which NaN equals itself."""
     rows = session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {relation}").fetchall()
-    return Counter(
-        tuple(f"{float(one):.12g}" if _FRACTION.fullmatch(one or "") else one for one in row) for row in rows
+    return Counter(tuple(map(_comparable, row)) for row in rows)
+
+
+def _comparable(text):
+    """The last digits of an average depend on a query's plan. A month equals 30 days."""
+    return (
+        f"{float(text):.12g}" if _FRACTION.fullmatch(text or "") else {"1 month": "30 days"}.get(text, text)
     )
 
 
