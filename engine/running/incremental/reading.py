@@ -55,7 +55,7 @@ def run_merged(context: Context, statement: Statement, run: Callable[[Statement]
     if not usable:
         return None
     rewritten = partial(_rewritten, statement.text, lexemes, relations, usable)
-    texts, can_retry = [rewritten(is_netted=True)], not _has_work_in_duckdb(context)
+    texts, can_retry = [rewritten(is_netted=True)], _survives_errors(context)
     if can_retry:
         # A guarded query has no use for the view's table, so it plans faster and flushes none of that table's writes.
         # Its error must come before any row, which another branch of a UNION could give.
@@ -140,12 +140,13 @@ def _fits(context: Context, storage: ViewStorage) -> bool:
     return not reads_tables or not (written & storage.deltas.keys() or (sessions and sessions.changed))
 
 
-def _has_work_in_duckdb(context: Context) -> bool:
-    """Whether an error may have ended a snapshot or writes of the session's transaction."""
-    transactions, sessions = context.connections.transactions, context.group_sessions
+def _survives_errors(context: Context) -> bool:
+    """Whether the session has no snapshot and no writes that a failing query would end."""
+    transactions = context.connections.transactions
     if (transaction := transactions.explicit) is None:
-        return False
-    return bool(transaction.writers or transactions.snapshots.is_held or sessions is not None)
+        return True
+    has_snapshot = not transaction.isolation.sees_anew or transactions.snapshots.is_held
+    return not (has_snapshot or transaction.writers or transaction.write_sets or context.group_sessions)
 
 
 def _rewritten(

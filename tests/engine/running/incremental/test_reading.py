@@ -154,3 +154,15 @@ def test_a_program_that_never_closes_its_connection_ends_well():
     """
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     assert subprocess.run([sys.executable, "-c", program], env=environment, timeout=60).returncode == 0
+
+
+@pytest.mark.sql
+@pytest.mark.parametrize(
+    "begin", [["BEGIN ISOLATION LEVEL REPEATABLE READ"], ["BEGIN", "INSERT INTO u VALUES (3)"]]
+)
+def test_a_dirty_group_does_not_abort_a_transaction(session, begin):
+    rows(session, "CREATE TABLE u (a INT PRIMARY KEY)")
+    create(session, "counted", "SELECT count(*) AS n FROM u")
+    rows(session, "INSERT INTO u VALUES (1)", "INSERT INTO u VALUES (2)", "DELETE FROM t WHERE id = 1")
+    assert rows(session, *begin, "SELECT least FROM m WHERE k = 1") == [(20,)]
+    assert rows(session, "COMMIT", "FROM counted") == [(1 + len(begin),)]
