@@ -14,6 +14,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ..catalog.capture import SCHEMA
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
@@ -144,7 +145,7 @@ class Jobs:
             is_private = is_compaction and isinstance(failure, DataError)
             message = f"the view's query fails ({failure.sqlstate})" if is_private else failure.message
             if message != status.error and not self._is_closed:
-                log.warning('job of "%s": %s', key[1], message, exc_info=failure is not error)
+                log.warning('job of "%s": %s', key[1] or SCHEMA, message, exc_info=failure is not error)
             self._statuses[key] = replace(status, error=message)
             return _IDLE_COMPACTION_S if is_compaction else min(wait_s, _WAIT_MAX_S)
         took_s = time.monotonic() - began_s
