@@ -20,7 +20,8 @@ TABLES = ("pgbench_accounts", "pgbench_branches", "pgbench_tellers", "pgbench_hi
 def _apply(tables, transaction):
     """How many changes it has."""
     count = 0
-    for count, change in enumerate(transaction, 1):  # noqa: B007
+    for change in transaction:
+        count += 1
         if change.old is not None:
             rows, old = tables[change.table], tuple(change.old.values())
             assert rows[old] > 0, f"{change} removes a row that is not there"
