@@ -17,6 +17,7 @@ from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
 from .measuring.metrics import DATABASE_METRICS
 from .running.opening import open_gateway
+from .running.restart import check_may_wait
 from .services.access_control import EMBEDDED
 from .services.sessions import Client
 from .session import Session
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from .services.cluster import PrimarySession
     from .subscriber.service import SubscriptionService
 
-_LIMITS = "SELECT system.main.current_setting('threads'), system.main.current_setting('memory_limit')"
+_THREADS = "SELECT system.main.current_setting('threads')"
 
 
 class Database:
@@ -111,11 +112,12 @@ class Database:
     def open_beside(self, name: str, path: Path | None) -> Database:
         """Open or make another database of this one's server, with the same roles and limits. Raises as `open`."""
         with self.gateway.asking(about_rows=False) as connection:
-            ((threads, memory_limit),) = duck.rows(connection, _LIMITS)
-        instance_of = partial(open_instance, threads, memory_limit)
+            ((threads,),) = duck.rows(connection, _THREADS)
+        instance_of = partial(open_instance, threads, self.gateway.transactions.memory.setting)
         gateway = open_gateway(path, self.catalog.default_shards, instance_of)
         gateway.name, gateway.server, gateway.databases = name, self.gateway.server, self.gateway.databases
         gateway.access.follow(self.gateway.access)
+        gateway.transactions.supervisor.on_failure = self.gateway.transactions.supervisor.on_failure
         return Database(gateway, self)
 
     @property
@@ -141,6 +143,9 @@ class Database:
 
     def session(self, client: Client | None = None) -> Session:
         """A new session. client: who it works for; None for the program that embeds the database."""
+        if not self._closed:
+            check_may_wait(self.gateway)
+            self.gateway.transactions.supervisor.wait()
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 import time
-import weakref
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -24,8 +23,7 @@ from .monitoring.execution import Execution
 from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
 from .results.result import Result
-from .results.row_source import BATCH_ROWS, RowSource
-from .running import dispatch
+from .running import dispatch, restart
 from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
@@ -33,6 +31,8 @@ from .running.dml import frame_views, temporary
 from .running.dml.uploaded_rows import handed_in
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
+from .running.open_results import OpenResults
+from .running.out_of_memory import is_repeatable
 from .running.permitting import permission
 from .running.reading import fragments, queries
 from .running.settings import keep
@@ -44,6 +44,7 @@ from .sql.shown_list import UNRESERVED_LISTS
 from .sql.statement import Statement
 from .storage import duck
 from .storage.interruption import Running
+from .transactions.supervisor import outcome_unknown
 from .transactions.transaction import State
 from .types import Parameters, quote_string
 
@@ -95,6 +96,11 @@ class Session:
         """The text of the statement that runs, or ran last, without its secrets."""
         self.since = 0.0
         """When it began, in seconds since 1970."""
+        self._supervisor = database.gateway.transactions.supervisor
+        self._generation = self._supervisor.generation
+        """That of the DuckDB instance to which it is connected."""
+        self._waiting: Running | None = None
+        """Stands for the next statement while that waits for a restart."""
         self.context = Context(
             database.gateway, lambda: database.plans, dispatch.run, AtPrimary(), ReadConsistency(), name
         )
@@ -107,9 +113,7 @@ class Session:
         self.cached_plans = CachedPlans(self.context)
         self._resolver: Resolver | None = None
         self._running: Running | None = None
-        self._open: weakref.ref[Result] | None = None
-        self._open_source: RowSource | None = None
-        self._aside: tuple[weakref.ref[Result], ...] = ()
+        self._results = OpenResults(self.context)
         self._closed = False
         database.gateway.sessions.join(self)
         forking.stays_here(self, Session._leave_results)
@@ -135,6 +139,25 @@ class Session:
             raise InterfaceError("the session is closed")
         if not isinstance(sql, str):
             raise TypeError(f"statement must be a str, not {type(sql).__name__}")
+        self.resume()
+        generation, is_alone = self._generation, rows is None and self.transaction is None
+        try:
+            return self._execute(sql, parameters, rows, arrow, written)
+        except QueryCanceledError as error:
+            was_aborted = generation != self._supervisor.generation and error.sqlstate == "40001"
+            if not (was_aborted and is_alone and is_repeatable(self.context, Statement(sql))):
+                raise
+        self.resume()  # A restart of DuckDB has ended it, and it gets one more attempt.
+        return self._execute(sql, parameters, rows, arrow, written)
+
+    def _execute(
+        self,
+        sql: str,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | None,
+        arrow: WantsArrow | None,
+        written: str | None,
+    ) -> Result:
         is_translated, written = written is not None, sql if written is None else written
         is_final = rows is None and (is_translated or self.context.dialect is Dialect.DUCKDB)
         cached = self.cached_plans.get(sql) if is_final else None
@@ -148,8 +171,8 @@ class Session:
                 raise InterfaceError("the session was closed concurrently")
             running.enter()
             self.context.wants_arrow = arrow
-            if self._open is not None:
-                self.set_aside()
+            if self._results.may_occupy:
+                self._results.set_aside()
                 if running.error is not None:
                     raise running.error  # What was cancelled is the statement that needs the connection.
             translation = None if is_translated else self.translation(sql, parameters)
@@ -158,19 +181,16 @@ class Session:
             else:
                 with translation.positions():
                     sql, result = self._run(translation.text, parameters, rows)
-        except QueryCanceledError as error:
-            self.context.notices.clear()
-            execution.fail(error)
-            running.end()
-            # Whoever waits for rows of a shard is told that it was cancelled, but not why.
-            raise running.error or error from None
+            if self._generation != self._supervisor.generation and not running.was_decided:
+                result.close()  # It may have seen a part of the commit that failed.
+                raise self._supervisor.error()
         except BaseException as error:
             self.context.notices.clear()
             execution.fail(error)
             running.end()
-            if is_bug(error) and self.client.protocol == EMBEDDED and not self.client.node:
-                raise as_error(error) from error  # A server logs it first.
-            raise
+            if (reported := self._reported(running, error)) is error:
+                raise
+            raise reported from (error if is_bug(error) else None)
         finally:
             self.context.wants_arrow = None
             running.leave()
@@ -188,8 +208,47 @@ class Session:
         if profiling.FORMAT in self.context.kept:
             profiling.watch(self.context, sql, result)
         if result.streaming:
-            self._open, self._open_source = weakref.ref(result), result.source
+            self._results.add(result)
         return result
+
+    def _reported(self, running: Running, error: BaseException) -> BaseException:
+        """Return what the client is told of a statement that has raised."""
+        if isinstance(error, QueryCanceledError):
+            error = (
+                running.error or error
+            )  # Whoever waits for rows of a shard is not told why it was canceled.
+        if self._generation != self._supervisor.generation and isinstance(error, Exception):
+            error = restart.explained(self._supervisor, running, error, in_transaction=self.in_transaction)
+        is_direct = self.client.protocol == EMBEDDED and not self.client.node  # A server logs a bug first.
+        return as_error(error) if is_direct and is_bug(error) else error
+
+    def resume(self) -> None:
+        """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
+        if self._generation == self._supervisor.generation or self.running is not None:
+            return
+        restart.check_may_wait(self.context.gateway)
+        self.abort_for_restart()
+        waiting = self._waiting = Running(lambda: None, self.context.timeout_s)
+        try:
+            waiting.enter()
+            generation = self._supervisor.wait()
+        finally:
+            waiting.leave()
+            waiting.end()
+        self._results.forget_latest()
+        restart.reconnect(self.context)
+        self._generation = generation
+
+    def abort_for_restart(self) -> None:
+        """As `Member.abort_for_restart`. Any thread may call it, any number of times."""
+        error = self._supervisor.abort_error()
+        self.end_transaction(error)
+        if (running := self.running) is not None:
+            running.stop(error)
+            return  # The statement may be setting the results aside.
+        for result in self._results.all():
+            if result.running is not None:
+                result.abort(outcome_unknown() if result.running.was_decided else error)
 
     def try_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
@@ -199,7 +258,8 @@ class Session:
         It never waits or raises, so an event loop may call it.
         """
         context = self.context
-        if self._open is not None or not context.limits.enter(None):
+        is_connected = self._generation == self._supervisor.generation
+        if self._results.may_occupy or not is_connected or not context.limits.enter(None):
             return None
         began_at, began_s = time.time(), time.monotonic()
         execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
@@ -209,6 +269,8 @@ class Session:
         finally:
             context.wants_arrow = None
             context.limits.leave()
+        if plan.is_query and self._generation != self._supervisor.generation:
+            return None
         if result is not None:
             self.statement, self.since = plan.shown, began_at
             execution.rows = max(result.rowcount, result.kept_rows)
@@ -249,6 +311,8 @@ class Session:
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
         """Run a statement in DuckDB's SQL: the text that it came to, and its result."""
+        if self.context.has_lost_temporaries:
+            restart.report_lost_temporaries(self.context, sql)
         if self.context.on_commit:
             on_commit.catch_up(self.context)
         resolved = self.resolution(sql)
@@ -287,6 +351,7 @@ class Session:
             and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)
         ):
             return None
+        self.resume()
         return self._resolving().resolved(sql, only_names=only_names)
 
     def _resolving(self) -> Resolver:
@@ -336,6 +401,7 @@ class Session:
             return None
         from .dialects.translator import translation  # Late: most sessions speak DuckDB's.
 
+        self.resume()
         return translation(self.context, sql, parameters)
 
     def _to_bind(self, sql: str) -> str:
@@ -403,6 +469,7 @@ class Session:
 
     def catch_up(self) -> None:
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""
+        self.resume()
         if self.context.gateway.cluster is not None:
             from .running.forwarding import forwarding
 
@@ -410,7 +477,7 @@ class Session:
 
     def cancel(self, why: QueryCanceledError | None = None) -> None:
         """Stop the statement that is running, if one is; it raises QueryCanceledError. why: another one than usual."""
-        for running in (*(result.running for result in self._set_aside_results()), self._running):
+        for running in (*(result.running for result in self._results.aside()), self._waiting, self._running):
             if running is not None and (running.busy or running is self._running):
                 running.cancel() if why is None else running.stop(why)
 
@@ -443,9 +510,15 @@ class Session:
         return "open" if found.state is State.ACTIVE else "failed"
 
     @property
+    def running(self) -> Running | None:
+        """The statement that a call of the session works on now."""
+        running = self._running
+        return running if running is not None and running.busy else None
+
+    @property
     def is_running(self) -> bool:
         """Whether a statement runs, or its rows are still being read."""
-        running, result = self._running, self._open() if self._open is not None else None
+        running, result = self._running, self._results.latest
         return (running is not None and running.busy) or (result is not None and result.streaming)
 
     def steps(self) -> Sequence[Step]:
@@ -475,10 +548,8 @@ class Session:
         if not self._closed:
             self._closed = True
             self.context.limits.close(self.cancel)
-            result = self._open() if self._open is not None else None
-            for left in (result, *self._set_aside_results()):
-                if left is not None:
-                    left.close()
+            for result in self._results.all():
+                result.close()
             if self.context.file_copies:
                 from .running.files.reading_files import drop_copies
 
@@ -502,35 +573,14 @@ class Session:
         return self._closed
 
     def set_aside(self) -> None:
-        """See to it that the open result of the statement before needs no connection of the session any more.
-
-        A few rows are kept in memory. Otherwise the result keeps its connection and the session takes a new one or,
-        where something was made on the old one that no other connection knows, the rows are moved into a file.
-        """
-        result, source = self._open() if self._open is not None else None, self._open_source
-        self._open = self._open_source = None
-        if result is None:
-            if isinstance(source, duck.Connection):
-                duck.abandon(source)  # Nobody can ask for its rows.
-        elif result.keep(BATCH_ROWS):
-            pass
-        elif self.context.has_own_state or self.transaction is not None:
-            result.move(self.context.gateway.scratch.path)
-        else:
-            result.take(self.context.connections.give_away(source))
-            self._aside = (*map(weakref.ref, self._set_aside_results()), weakref.ref(result))
-
-    def _set_aside_results(self) -> list[Result]:
-        """The results that wait on connections of their own and still have rows to give."""
-        found = (result() for result in self._aside)
-        return [result for result in found if result is not None and result.streaming]
+        """See to it that the open result of the statement before needs no connection of the session any more."""
+        self.resume()
+        self._results.set_aside()
 
     def _leave_results(self) -> None:
         """In a forked process: their rows wait where only the parent can fetch them."""
-        result = self._open() if self._open is not None else None
-        for left in (result, *self._set_aside_results()):
-            if left is not None:
-                forking.leave(left)
+        for result in self._results.all():
+            forking.leave(result)
 
     def __enter__(self) -> Session:
         return self

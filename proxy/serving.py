@@ -104,6 +104,23 @@ def serve_clients(
             signal.signal(number, handler)
 
 
+def stop_on_failure(failures: list[Error], server: Server) -> None:
+    """Have a server stop if one of its databases cannot recover, so that a process supervisor can start it again.
+
+    failures: receives the reason.
+    """
+
+    def stop(failure: Error) -> None:
+        failures.append(failure)
+        with suppress(RuntimeError):  # The event loop has ended.
+            server.loop.call_soon_threadsafe(server.ask_to_stop)
+
+    supervisor = server.database.gateway.transactions.supervisor
+    supervisor.on_failure = stop
+    if supervisor.failure is not None:
+        stop(supervisor.failure)
+
+
 async def _serve(
     database: Database,
     options: ClientOptions,

@@ -8,6 +8,7 @@ Leaves to others: serving (`duckraft.proxy.serving`).
 from __future__ import annotations
 
 import sys
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -40,9 +41,9 @@ class ServeOptions:
 
 
 def run_server(options: ServeOptions) -> int:
-    """Serve until a signal comes. Returns the exit code."""
+    """Serve until a signal comes, or the database cannot recover from a failure. Returns the exit code."""
     from duckraft.engine.database import Database
-    from duckraft.proxy.serving import prepare_process, serve_clients
+    from duckraft.proxy.serving import prepare_process, serve_clients, stop_on_failure
 
     log_to_standard_error(Sentences())
     prepare_process(options.clients)
@@ -52,13 +53,14 @@ def run_server(options: ServeOptions) -> int:
         )
     except Error as error:
         return _fail(error, exit_codes.NO_DATABASE)
+    failures: list[Error] = []
     try:
-        serve_clients(database, options.clients, announce)
+        serve_clients(database, options.clients, announce, partial(stop_on_failure, failures))
     except Error as error:
         return _fail(error, exit_codes.USAGE)
     finally:
         database.close()
-    return exit_codes.FINE
+    return _fail(failures[0], exit_codes.NO_DATABASE) if failures else exit_codes.FINE
 
 
 def announce(protocol: str, address: Address) -> None:

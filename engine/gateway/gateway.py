@@ -21,7 +21,7 @@ from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
-from ..errors import Error, InternalError
+from ..errors import Error, InternalError, ProgrammingError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
 from ..services.databases import MAIN, Databases
@@ -29,10 +29,12 @@ from ..services.sessions import Client, Sessions
 from ..sql.lexer import significant
 from ..storage import duck
 from ..storage.directory import DataDirectory
+from ..storage.error_monitor import error_monitor
+from ..storage.memory_budget import MemoryBudget
 from ..storage.scratch import Scratch
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
-from ..types import quote_string
+from ..types import quote_identifier, quote_string
 from . import user_catalog
 from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
@@ -79,7 +81,8 @@ class Gateway:
     ) -> None:
         stays_here(self)
         self.directory = directory
-        self.instance = instance
+        self.instance_in_any_state = instance
+        """For the restart and for closing. All others use `instance`."""
         self.versions = ShardVersions()
         self.sessions = Sessions()
         self.server: ServerControl | None = None
@@ -92,7 +95,9 @@ class Gateway:
         """The cluster of which this database is a replica, if it is one."""
         self.groups: Groups | None = None
         """Where shards are that this process does not have."""
-        self.transactions = Transactions(self.versions.changing, self.sessions.statement_of)
+        memory = MemoryBudget(self.sessions.statements)
+        memory.attach(instance, duck.options_of(instance)[1])
+        self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
@@ -100,11 +105,8 @@ class Gateway:
         self.statistics = ShardStatistics(self)
         self.catalogs = Catalogs(store, catalog)
         self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
-        self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
         self._inform_transactions()
         self.catalogs.on_roles = lambda: self.access.end_lost()
-        self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
-        self.views = GatewayViews(instance, self.catalogs)
         self.sequences = SequenceBlocks(self)
         self.open_alerts_session: Callable[[str], AskingSession] | None = None
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
@@ -144,14 +146,58 @@ class Gateway:
         """The same for who must know of a change while it is made."""
         self.result_cache: ResultCache | None = None
         """Once it was given a size."""
+        self.global_settings: dict[str, str] = {}
+        """The DuckDB settings that were set for the whole instance, in that order. A restart sets them again."""
+        self.on_new_instance: list[Callable[[], None]] = []
+        """A restart calls these to create again what other modules keep in DuckDB."""
         self.scratch = Scratch.open(directory)
+        self._use(instance)
+        error_monitor.listen(self)
+
+    @property
+    def instance(self) -> duck.Connection:
+        """The connection that stands for the DuckDB instance. Raises errors.Error while that is down."""
+        self.transactions.supervisor.check()
+        return self.instance_in_any_state
+
+    def _use(self, instance: duck.Connection) -> None:
+        self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
+        self.transactions.indexes_written = self.expression_indexes.written
+        self.shard_files = ShardFiles(self.directory, instance, self.transactions, self.catalogs)
+        self.views = GatewayViews(instance, self.catalogs)
         duck.execute(instance, f"SET GLOBAL temp_directory = {quote_string(str(self.scratch.path))}")
+
+    def replace_instance(self) -> None:
+        """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
+        memory, (threads, _) = self.transactions.memory, duck.options_of(self.instance_in_any_state)
+        instance = self.instance_in_any_state = open_instance(threads, memory.setting)
+        memory.attach(instance, memory.setting)
+        self._use(instance)
+        for name, value in self.global_settings.items():
+            try:
+                duck.execute(instance, f"SET GLOBAL {quote_identifier(name)} = {quote_string(value)}")
+            except ProgrammingError as error:
+                if error.sqlstate != "42704":  # It belongs to an extension that is not loaded again.
+                    raise
+        if self.own_settings:
+            user_catalog.show_settings(instance, self.own_settings)
+        self.names_epoch = object()
+        self.settings_version += 1
+        self.versions.all_changed()
+
+    def check_instance(self, error: Error) -> None:
+        """Have the instance restarted if this error, wherever it came from, has invalidated it or a shard."""
+        supervisor = self.transactions.supervisor
+        # A file that is invalidated fails every query of DuckDB's catalog. In memory, a restart would not be a cure.
+        query = "SELECT 1" if self.directory is None else "SELECT count(*) FROM system.main.duckdb_schemas()"
+        if not supervisor.is_down and not duck.is_valid(self.instance_in_any_state, query):
+            supervisor.report(error)
 
     def _inform_transactions(self) -> None:
         """Their layer cannot ask the catalog itself."""
-        self.transactions.indexes_written = self.expression_indexes.written
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
+        self.transactions.is_defining = lambda: self.write_lock.is_mine
         self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
         self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
         self.transactions.catalog_version = lambda: self.catalogs.in_force.version
@@ -368,7 +414,7 @@ class Gateway:
                 Error
             ):  # A shard that has no room for its last rows can be asked about all the rest.
                 self.transactions.show()
-        return closing(self.instance.cursor())
+        return closing(duck.cursor(self.instance))
 
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
@@ -383,6 +429,8 @@ class Gateway:
 
     def close(self) -> None:
         """Write everything to the shard files and give the directory up. What cannot be written is in the WAL."""
+        supervisor = self.transactions.supervisor
+        supervisor.close()
         self.sequences.give_back()
         self.monitor.close()
         stores = list(self.transactions.stores.values())
@@ -396,12 +444,18 @@ class Gateway:
             except Error:
                 is_durable = False
         is_durable = is_durable and all(store.failure is None for store in stores)
-        if is_durable and self.directory is not None:
+        if is_durable and self.directory is not None and not supervisor.is_down:
             duck.write_when_closed(self.instance)
-        self.instance.close()
+        self.close_instance()
         self.scratch.close()
         if self.directory is not None:
             self.directory.close()
+
+    def close_instance(self) -> None:
+        """Close DuckDB without a checkpoint, unless `close` has asked for one."""
+        self.transactions.supervisor.close()
+        self.transactions.memory.attach(None)
+        self.instance_in_any_state.close()
 
     def _attached(self) -> set[str]:
         """The names of DuckDB's databases, folded."""

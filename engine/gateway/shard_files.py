@@ -100,7 +100,8 @@ class ShardFiles:
     def _making(self, numbers: Sequence[int]) -> Iterator[None]:
         """Make shards, durably, before the block. Transactions find them behind it. Raises errors.Error."""
         try:
-            self._make(numbers)
+            with self._transactions.memory.reserve():
+                self._make(numbers)
             yield
         except BaseException as error:
             if isinstance(error, Error) and not error.outcome_known:

@@ -113,17 +113,25 @@ class WriteLock(CancellableLock):
         self._versions = versions
         self._depth = 0
         self._told = 0
+        self._holder = 0
+
+    @property
+    def is_mine(self) -> bool:
+        """Whether the calling thread holds the lock."""
+        return self._holder == threading.get_ident()
 
     def __enter__(self) -> None:
         super().__enter__()
         self.turns.__enter__()
         self._depth += 1
         if self._depth == 1:
-            self._told = self._versions.told
+            self._told, self._holder = self._versions.told, threading.get_ident()
 
     def __exit__(self, *exception: object) -> None:
         self._depth -= 1
-        if self._depth == 0 and self._versions.told == self._told:
-            self._versions.all_changed()
+        if self._depth == 0:
+            self._holder = 0
+            if self._versions.told == self._told:
+                self._versions.all_changed()
         self.turns.__exit__()
         super().__exit__(*exception)

@@ -19,7 +19,7 @@ from ..gateway.connections.carrying import BATCH_ROWS, bring, described, make_li
 from ..monitoring.recorder import CHANGE, work
 from ..planner.row_numbers import number_sql
 from ..results.result import Result
-from ..shards.definitions import row_counts
+from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
 from ..sql.determinism import mentions_time_zone
 from ..sql.parameters import parameters_in
@@ -164,6 +164,7 @@ class LocalParticipant:
 
             def load(shard: int, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
                 writer, sql = writers[table.placements[shard]], write.sql(shard, ROWS_NAME)
+                batches = self._within_index_budget(table, batches)
                 if capture := self._capture(table, writer):
                     captures.append(capture)
                     if not only_adds(sql):
@@ -180,6 +181,22 @@ class LocalParticipant:
             yield load
         for capture in captures:
             capture.finish(self._transactions, has_changed=True)
+
+    def _within_index_budget(
+        self, table: Table, batches: Iterator[pa.RecordBatch]
+    ) -> Iterator[pa.RecordBatch]:
+        """Pass a load's batches on, but raise OperationalError (53200) once the table's index must not grow."""
+        gateway, loaded = self._gateway, 0
+
+        def indexed_rows() -> int:
+            with gateway.asking(about_rows=False) as connection:
+                is_indexed = unique_keys(connection, table) or indexes_of(connection, table)
+                return sum(row_counts(connection, table)) + loaded * len(table.homes) if is_indexed else 0
+
+        for batch in batches:
+            gateway.transactions.memory.check_load(table.name, indexed_rows)
+            loaded += batch.num_rows
+            yield batch
 
     def _capture(self, table: Table, writer: ShardWriter) -> ShardCapture | None:
         capture = self._gateway.shared(Captures).of(table) if self._altering is None else None

@@ -40,7 +40,8 @@ class _Shown:
     databases: tuple[str, ...] = ()
 
 
-_shown: WeakKeyDictionary[Gateway, _Shown] = WeakKeyDictionary()
+_shown: WeakKeyDictionary[duck.Connection, _Shown] = WeakKeyDictionary()
+"""By DuckDB instance: a restart leaves nothing."""
 
 
 def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
@@ -57,7 +58,7 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
 def _refresh(gateway: Gateway, sql: str, session: str) -> None:
     with gateway.system_lock:
-        shown = _shown.setdefault(gateway, _Shown())
+        shown = _shown.setdefault(gateway.instance, _Shown())
         version = gateway.catalog.version
         resized = _SIZES.search(sql) is not None
         lacks_views = (shown.views != version or resized) and _VIEWS.search(sql) is not None

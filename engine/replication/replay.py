@@ -15,14 +15,16 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from functools import partial
 from itertools import groupby
 
 from ..catalog.model import Catalog
 from ..catalog.store import decode as decode_catalog
-from ..errors import Error, LogDamagedError, OperationalError
+from ..errors import Error, LogDamagedError
 from ..gateway.gateway import Gateway
 from ..running.defining.dropped_indexes import warn
 from ..storage import duck, settings, shard
+from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.operations import Operation, apply, joined, of_commit
 from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.store import ShardStore
@@ -35,7 +37,9 @@ from .shard_log import ClusterLog
 _AGAIN_S = 0.02
 _ROOM_S = 0.2
 """How often to look whether there is room on the disk again."""
-_DISK_FULL, _OUT_OF_MEMORY = "53100", "53200"
+_DISK_FULL = "53100"
+_MOST_RESTARTS = 3
+"""A record that takes DuckDB down so often is not going to be applied here."""
 _PATIENCE_S = 30.0
 """How long to try again what meets the open transactions of sessions that have yet to hear that they lost."""
 
@@ -77,6 +81,8 @@ class Replay:
         self.took_s = 0.0
         """How long the last `run` has worked."""
         self._lacks_memory = False
+        self._generation = 0
+        """That of the instance to which `_connections` belong."""
 
     def run(self, timeout_s: float) -> Sequence[Change]:
         """Apply what is due, which is returned, or wait for it. Raises errors.Error."""
@@ -111,17 +117,26 @@ class Replay:
         while True:
             try:
                 self._follow(catalog, index)
-            except OperationalError as error:
-                if not self._finds_room_after(error):
+            except Error as error:
+                if not self._was_restarted() and not self._finds_room_after(error):
                     raise
             else:
                 return
+
+    def _was_restarted(self) -> bool:
+        """Whether DuckDB has gone down since the last call. If so, it is up again. Raises errors.Error."""
+        generation = self._gateway.transactions.supervisor.wait()
+        if generation == self._generation:
+            return False
+        self._generation = generation
+        self._connections.clear()
+        return True
 
     def _finds_room_after(self, error: Error) -> bool:
         """Wait a while if an error says that the disk or the memory is full; whether it is worth trying again."""
         stores = list(self._gateway.transactions.stores.values())
         is_usable = all(store.failure is None for store in stores)
-        if error.sqlstate not in (_DISK_FULL, _OUT_OF_MEMORY) or not is_usable:
+        if error.sqlstate not in (_DISK_FULL, OUT_OF_MEMORY) or not is_usable:
             return False
         if error.sqlstate == _DISK_FULL:
             self.is_full = True
@@ -151,14 +166,16 @@ class Replay:
     def _insist(self, change: Change) -> None:
         """Apply one commit, however often it takes. Raises BaseBackupNeededError, or LogDamagedError for one that this
         version cannot read: then the files of another node would be of no use either."""
-        ends_at = time.monotonic() + _PATIENCE_S
+        ends_at, restarts = time.monotonic() + _PATIENCE_S, 0
         while True:
             try:
                 self._apply([change])
             except LogDamagedError:
                 raise
             except Error as error:
-                if self._finds_room_after(error):
+                was_restarted = self._was_restarted()
+                restarts += was_restarted and error is self._gateway.transactions.supervisor.last_cause
+                if (was_restarted and restarts < _MOST_RESTARTS) or self._finds_room_after(error):
                     ends_at = time.monotonic() + _PATIENCE_S
                     continue
                 if error.sqlstate != "40001" or time.monotonic() > ends_at:
@@ -172,8 +189,9 @@ class Replay:
                 return
 
     def _apply(self, changes: Sequence[Change]) -> None:
+        self._was_restarted()
         self._gateway.transactions.show()  # It may have been the primary until now.
-        while refusing := self._try(changes):
+        while refusing := self._gateway.transactions.memory.insist(partial(self._try, changes)):
             with self._gateway.asking() as connection:
                 for index in refusing:
                     duck.execute(connection, f"DROP INDEX {index.qualified}")
@@ -227,7 +245,7 @@ class Replay:
         """Run operations in a new transaction of DuckDB's on a shard; whether any has changed definitions."""
         connection = self._connections.get(number)
         if connection is None:
-            connection = self._connections[number] = self._gateway.instance.cursor()
+            connection = self._connections[number] = duck.cursor(self._gateway.instance)
             settings.settle(connection)
             shard.use(connection, number)
         duck.execute(connection, "BEGIN")

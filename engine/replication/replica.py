@@ -13,8 +13,10 @@ from __future__ import annotations
 
 import logging
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from ..catalog.model import Catalog
@@ -25,6 +27,7 @@ from ..raft.driver import Status
 from ..running.defining.recovery import attach_shards, settle_definitions, settle_tables, show_all
 from ..running.defining.shard_changes import redo
 from ..running.reading.marked import MarkedSnapshots
+from ..running.restart import restart
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore
@@ -33,6 +36,7 @@ from .failures import BaseBackupNeededError
 from .following import follow, hide_callable
 from .journal import Journal
 from .records import Record
+from .recovery import recover_shards
 from .replay import Replay
 from .shard_log import ClusterLog
 
@@ -49,6 +53,8 @@ BEHIND_ENTRIES = 200
 _WAIT_S, _REST_S = 0.05, 1.0
 """Between two looks at its role, while the replica has yet to take it and when it has. The journal tells of changes."""
 _COMPACT_S = 1.0
+_AFTER_RESTART_S = 30.0
+"""How long compaction pauses after a restart of DuckDB, which one of its checkpoints may have caused."""
 
 
 class Replica:
@@ -94,6 +100,9 @@ class Replica:
             gateway, journal, cluster_log, self._follow, self._mark, self._make_way, self._closing
         )
         self._threads: list[threading.Thread] = []
+        if gateway.directory is not None:
+            recover = partial(self._recover, gateway.directory)
+            gateway.transactions.supervisor.restart = partial(restart, gateway, recover)
 
     @classmethod
     def open(
@@ -113,12 +122,13 @@ class Replica:
             cluster_log = ClusterLog(journal, path)
             gateway = Gateway.open_with(directory, store, cluster_log, threads, memory_limit)
             try:
-                attach_shards(gateway, directory)
-                for number, shard in gateway.transactions.stores.items():
-                    shard.read_applied()
-                    cluster_log.shard_log(number).opened_at(shard.applied)
+                with gateway.transactions.memory.reserve():
+                    attach_shards(gateway, directory)
+                    for number, shard in gateway.transactions.stores.items():
+                        shard.read_applied()
+                        cluster_log.shard_log(number).opened_at(shard.applied)
             except BaseException:
-                gateway.instance.close()
+                gateway.close_instance()
                 raise
         except BaseException:
             directory.close()
@@ -151,6 +161,19 @@ class Replica:
         self._given_up = why
         self.journal.stir()
 
+    def _recover(self, directory: DataDirectory) -> None:
+        """Restore what this node showed before DuckDB failed. The supervisor's thread calls it."""
+        gateway = self.gateway
+        recover_shards(gateway, directory, self.journal)
+        if not self.ready.is_set():
+            return
+        if self.is_primary:
+            settle_tables(gateway)
+            show_all(gateway, lambda: redo(gateway))
+            settle_definitions(gateway)
+        else:  # The shards may have DDL whose catalog is still to come, and will show its tables.
+            show_all(gateway, is_changing=self._noted is not None)
+
     # All below is done by the thread.
 
     def _run(self) -> None:
@@ -158,29 +181,48 @@ class Replica:
             while not self._closing.is_set():
                 if self._given_up is not None:
                     raise BaseBackupNeededError(self._given_up)
-                is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
-                replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
-                status = self.journal.driver.status()
-                if status.failure is not None:
-                    raise self.journal.failure()
-                self._hesitate()
-                for store in list(self.gateway.transactions.stores.values()):
-                    store.check()  # What is committed and could not be applied would be in the way for good.
-                if not self.ready.is_set():
-                    self._show_if_caught_up(status)
-                elif self._is_wrong(status):
-                    self._change_role(status)
-                elif not status.leads:
-                    self.journal.pacing.rest_after(replayed, self._replay.took_s)
+                self._step()
         except Exception as error:
             if self._closing.is_set():
                 return  # Such as for want of room on the disk. What is not applied is in the log.
             failure = as_error(error)
-            log.error("the replica cannot continue: %s", failure.message, exc_info=failure is not error)
+            if (unavailable := self.gateway.transactions.supervisor.failure) is not None:
+                cause = unavailable.__cause__
+                failure = cause if isinstance(cause, BaseBackupNeededError) else unavailable
+            log.error(
+                "the replica cannot continue: %s", failure.message, exc_info=not isinstance(error, Error)
+            )
             self._step_down()
             self._on_failure(failure)
         finally:
             self._replay.close()
+
+    def _step(self) -> None:
+        """Replay what is due, and follow the node's role. Raises errors.Error."""
+        is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
+        replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
+        status, supervisor = self.journal.driver.status(), self.gateway.transactions.supervisor
+        if status.failure is not None:
+            raise self.journal.failure()
+        self._hesitate()
+        if supervisor.failure is not None:
+            raise supervisor.failure
+        generation = supervisor.generation
+        if supervisor.is_down:
+            return
+        try:
+            for store in list(self.gateway.transactions.stores.values()):
+                store.check()  # What is committed and could not be applied would be in the way for good.
+            if not self.ready.is_set():
+                with self.gateway.write_lock:  # A restart must know whether there is anything to show.
+                    self._show_if_caught_up(status)
+            elif self._is_wrong(status):
+                self._change_role(status)
+            elif not status.leads:
+                self.journal.pacing.rest_after(replayed, self._replay.took_s)
+        except Error:
+            if supervisor.generation == generation:
+                raise
 
     def _show_if_caught_up(self, status: Status) -> None:
         """Let sessions see something once no shard is ahead of another: checkpoints are of different times."""
@@ -315,6 +357,8 @@ class Replica:
         journal = self.journal
         most = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)
         while not self._closing.wait(_COMPACT_S):
+            if time.monotonic() - self.gateway.transactions.supervisor.restarted_at_s < _AFTER_RESTART_S:
+                continue
             if journal.size_bytes < most and journal.size_entries < COMPACT_ENTRIES:
                 continue
             if journal.size_bytes < min(AWAITED_BYTES, _AWAITED_PART * most) and self.is_awaited():

@@ -21,6 +21,8 @@ _REWRITTEN_BYTES = 16 << 20
 class ClusterLog:
     """All shards of a node. directory: that of the database."""
 
+    is_replicated = True
+
     def __init__(self, journal: Journal, directory: Path) -> None:
         self.journal = journal
         self.shards: dict[int, ShardPart] = {}

@@ -321,6 +321,15 @@ class Result:
         if self._instead is not None:
             self._instead.close()
 
+    def abort(self, error: Error) -> None:
+        """End the rows that are still to come with an error. Any thread may call this, until `streaming` is false."""
+        if self.streaming:
+            self._failure = error
+            if (
+                self.running is None or not self.running.busy
+            ):  # Otherwise its reader ends it, or a later call.
+                self._end()
+
     def __del__(self) -> None:
         # Nobody can ask for the rows. The connection they wait on may run another statement by now: it is left alone.
         if self.streaming:
@@ -344,7 +353,10 @@ class Result:
 
     def _pull(self, size: int | None) -> list[Row]:
         """Up to `size` rows of those that are still to come (None: all), for a reader who may be cancelled."""
-        return [] if self._source is None else self._for_reader(lambda: self._read(size))
+        if self._source is None:
+            self.check()
+            return []
+        return self._for_reader(lambda: self._read(size))
 
     def _for_reader(self, read: Callable[[], _T]) -> _T:
         """What `read` returns, for a reader who may be cancelled."""
@@ -357,6 +369,7 @@ class Result:
             self._end()
             raise
         try:
+            self.check()  # After `enter`: either `abort` sees that it is busy, or this sees its error.
             return read()
         except QueryCanceledError as error:
             # Whoever waits for rows of a shard is told that it was cancelled, but not why.
@@ -477,6 +490,7 @@ class Result:
         if self._instead is not None:
             return self._instead._next_batch(size)
         if not self._arrow_waits:
+            self.check()
             return rows.read(size)
         batch = self._for_reader(lambda: self._ending(lambda: rows.read(size)))
         if batch is None:

@@ -29,6 +29,7 @@ from . import (
     derived_tables,
     fencing,
     local,
+    out_of_memory,
     settings,
     switches,
     uncommitted,
@@ -94,6 +95,9 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
                 return _attempt(context, statement, parameters)
             except switches.MovedError:
                 interruption.go_on()
+            except OperationalError as error:
+                if outer is not None or not out_of_memory.may_retry(context, statement, error):
+                    raise
     finally:
         context.begun = outer
 

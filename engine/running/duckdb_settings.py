@@ -31,7 +31,7 @@ _BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
 
 def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
     """Run a SET, RESET or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
-    lexemes = significant(sql)
+    written, lexemes = sql, significant(sql)
     verb, scope, name, value = parts_of(lexemes)
     is_assignment = verb in ("SET", "RESET") or (
         verb == "PRAGMA" and [one.text for one in lexemes[2:3]] == ["="]
@@ -54,18 +54,33 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
     columns = columns_of(connections.gateway)
     if verb == "PRAGMA" and [column.name for column in columns] != ["Success"]:
         return Result(columns, verb, source=connections.gateway)
+    is_local = _is_local(connections.gateway, name)
+    is_shared = is_assignment and (lexemes[1].upper == "GLOBAL" or not (was_local or is_local))
+    if is_shared and scope != "VARIABLE" and name not in SESSION_ONLY:
+        _keep_global(
+            gateway, name, None if verb == "RESET" else given_value(connections.gateway, written, lexemes)
+        )
     if scope == "VARIABLE" and verb == "SET":
         _repeat_variable(connections, name)
     elif (
         name in _ON_ALL_CONNECTIONS
         or scope == "VARIABLE"
         or was_local
-        or _is_local(connections.gateway, name)
+        or is_local
         or (verb == "PRAGMA" and not value)
     ):
         connections.repeat_on_shards(f"{scope} {name}", sql)
     gateway.settings_version += 1
     return Result((), verb)
+
+
+def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
+    """Record a setting of the whole instance for its restart. value: None for the default. Raises errors.Error."""
+    if name == "max_memory":
+        gateway.transactions.memory.set_limit(value)
+        return
+    others = {known: kept for known, kept in gateway.global_settings.items() if known != name}
+    gateway.global_settings = others if value is None else {**others, name: value}
 
 
 def parts_of(lexemes: list[Lexeme]) -> tuple[str, str, str, str]:
@@ -184,6 +199,7 @@ def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> Non
         )
     listed = ", ".join(quote_string(path) for path in [*allowed, str(gateway.directory.path)])
     duck.execute(connection, f"SET GLOBAL allowed_directories = [{listed}]")
+    _keep_global(gateway, "allowed_directories", duck.rows(connection, f"SELECT [{listed}]::VARCHAR")[0][0])
 
 
 def _repeat_variable(connections: SessionConnections, name: str) -> None:

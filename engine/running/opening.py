@@ -5,13 +5,17 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore, MemoryCatalogStore
+from ..errors import Error
 from ..gateway.gateway import DEFAULT_SHARDS, Gateway
 from ..storage import duck
 from ..storage.directory import DataDirectory
+from ..storage.duck_errors import mentions_memory
+from .restart import restart
 
 
 def open_gateway(
@@ -45,12 +49,13 @@ def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int
     store.create(catalog)
     gateway = Gateway(directory, store, catalog, instance)
     gateway.shard_files.open_wal(create=True)
+    if directory is not None:
+        _supervise(gateway, directory, is_open=True)
     return gateway
 
 
 def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
-    from ..gateway.upgrade import upgrade  # Late: a new database needs neither.
-    from .defining.recovery import recover
+    from ..gateway.upgrade import upgrade  # Late: a new database needs none.
 
     store = CatalogStore(directory.path)
     catalog = store.load()
@@ -62,7 +67,7 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
             from ..services.merged_logs import MergedLogs  # Late: few databases have an archive.
 
             MergedLogs.resume(gateway, directory.path)
-        recover(gateway, directory)
+        _recover_at_start(gateway, directory)
         if gateway.merged_logs is not None:
             gateway.merged_logs.restart()
         if shards is not None and shards != gateway.catalog.default_shards and catalog.standby is None:
@@ -70,6 +75,34 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
                 replace(gateway.catalog, default_shards=shards, version=gateway.catalog.version + 1)
             )
     except BaseException:
+        gateway.transactions.supervisor.close()
         gateway.shard_files.abandon()
+        gateway.close_instance()
         raise
     return gateway
+
+
+def _recover_at_start(gateway: Gateway, directory: DataDirectory) -> None:
+    supervisor = gateway.transactions.supervisor
+    _supervise(gateway, directory, is_open=False)
+    try:
+        with gateway.write_lock, gateway.transactions.memory.reserve():  # A restart waits for the lock.
+            _recover(gateway, directory, is_open=False)
+    except Error as error:
+        if mentions_memory(error):
+            supervisor.report(error)
+        elif not supervisor.generation:
+            raise
+    supervisor.wait()
+    _supervise(gateway, directory, is_open=True)
+
+
+def _supervise(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    recover = partial(_recover, gateway, directory, is_open=is_open)
+    gateway.transactions.supervisor.restart = partial(restart, gateway, recover)
+
+
+def _recover(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    from .defining.recovery import recover  # Late: a new database seldom needs it.
+
+    recover(gateway, directory, loads_prepared=not is_open)

@@ -58,6 +58,7 @@ class Guarded(Protocol):
     catalogs: Catalogs
     cluster: Cluster | None
     directory: DataDirectory | None
+    on_new_instance: list[Callable[[], None]]
     sessions: Sessions
 
     @property
@@ -248,12 +249,16 @@ class AccessControl:
         with self._closing:
             if self._keeps_out:
                 return
-            with self._gateway.asking() as connection:
-                closed_files.make(connection)
-                if not self.allow_files:
-                    duck.execute(connection, "SET GLOBAL autoinstall_known_extensions = false")
-                    duck.execute(connection, "SET GLOBAL autoload_known_extensions = false")
+            self._close_files()
+            self._gateway.on_new_instance.append(self._close_files)
             self._keeps_out = True
+
+    def _close_files(self) -> None:
+        with self._gateway.asking() as connection:
+            closed_files.make(connection)
+            if not self.allow_files:
+                duck.execute(connection, "SET GLOBAL autoinstall_known_extensions = false")
+                duck.execute(connection, "SET GLOBAL autoload_known_extensions = false")
 
     def change(self, change: Callable[[Access], Access]) -> None:
         """Put other roles and grants in force, made of those that are. Raises errors.Error."""

@@ -15,6 +15,7 @@ from ..errors import QueryCanceledError
 from ..lazy import dataclass
 from ..planner.costs import Step
 from ..sql.dialect import Dialect
+from ..storage.interruption import Running
 from ..transactions.transaction import State, Transaction
 
 
@@ -81,6 +82,15 @@ class Member(Protocol):
         """The transaction that is open, of BEGIN or of the statement alone."""
         ...
 
+    @property
+    def running(self) -> Running | None:
+        """The statement that a call of the session works on now."""
+        ...
+
+    def abort_for_restart(self) -> None:
+        """Cancel the statement, abort the transaction and end the open results, because DuckDB is restarting."""
+        ...
+
     def steps(self) -> Sequence[Step]:
         """How far the statement is, that runs or ran last, on the shards that it needs."""
         ...
@@ -127,6 +137,10 @@ class Sessions:
         """All of them, in the order in which they were opened."""
         with self._lock:
             return list(self._members.values())
+
+    def statements(self) -> list[Running]:
+        """Return the statements that sessions are working on now."""
+        return [running for member in self.members() if (running := member.running) is not None]
 
     def find(self, identifier: str) -> Member | None:
         """The session of this name, or the one whose transaction has this id."""

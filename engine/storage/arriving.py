@@ -29,11 +29,11 @@ def arriving(
     duck.register(connection, name, reader)
     try:
         yield
-    except Exception as error:
-        raise (failure or [error])[0] from None
-    finally:
-        with suppress(Error):  # Where the statement failed, the end of its transaction has taken it away.
+    except BaseException as error:
+        with suppress(Error):  # The end of the failed transaction takes it away.
             duck.guarded(lambda: connection.unregister(name))
+        raise (failure[0] if failure and isinstance(error, Exception) else error) from None
+    duck.guarded(lambda: connection.unregister(name))  # It is a statement: if it fails, the rows are lost.
 
 
 def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:

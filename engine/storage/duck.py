@@ -11,23 +11,25 @@ Leaves to others: which statement to run where (`running`), files and their name
 
 from __future__ import annotations
 
-import json
 import re
 import sys
 import threading
+import time
 import warnings
 import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 import _duckdb
 
 from .. import errors
 from ..forking import stays_here
-from ..lazy import regex
 from ..types import Column, Parameters, quote_identifier
 from . import interruption, long_intervals, state_types, views
+from .duck_errors import class_named_in, is_invalidated, translate, translated
+from .error_monitor import OUT_OF_MEMORY
 
 if TYPE_CHECKING:
     import duckdb
@@ -128,7 +130,40 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
     except _duckdb.Error as error:
         raise translate(error) from None
     stays_here(connection)
+    _options[connection] = threads, memory_limit
     return connection
+
+
+_options: weakref.WeakKeyDictionary[Connection, tuple[int | None, str | None]] = weakref.WeakKeyDictionary()
+
+
+def options_of(instance: Connection) -> tuple[int | None, str | None]:
+    """Return the arguments with which `open_instance` opened an instance."""
+    return _options[instance]
+
+
+def cursor(instance: Connection) -> Connection:
+    """Open a connection. Raises errors.Error, also if a restart has closed the instance."""
+    return guarded(instance.cursor)
+
+
+def is_valid(instance: Connection, query: str) -> bool:
+    """Whether DuckDB has invalidated neither an instance nor the databases that a query reads."""
+    try:
+        with instance.cursor() as connection:
+            connection.execute(query)
+    except _duckdb.Error as error:
+        return not is_invalidated(error)
+    return True
+
+
+def try_close(instance: Connection) -> bool:
+    """Close an instance with all its connections. Returns False if one of them is busy."""
+    try:
+        instance.close()
+    except _duckdb.ResourceInUseException:
+        return False
+    return True
 
 
 def write_when_closed(instance: Connection) -> None:
@@ -144,6 +179,27 @@ def execute(
     connection: Connection, sql: str, parameters: Parameters = None, parsed: Statement | None = None
 ) -> Connection:
     """Run one statement on `connection`; its rows wait there. parsed: `sql`, parsed before. Raises errors.Error."""
+    try:
+        return _execute(connection, sql, parameters, parsed)
+    except errors.OperationalError as error:
+        if error.sqlstate != OUT_OF_MEMORY or (insist := _insisting.get(connection)) is None:
+            raise
+    return insist(partial(_execute, connection, sql, parameters, parsed))
+
+
+_insisting: weakref.WeakKeyDictionary[Connection, Callable[[Callable[[], Connection]], Connection]] = (
+    weakref.WeakKeyDictionary()
+)
+
+
+def insist_on(connection: Connection, insist: Callable[[Callable[[], Connection]], Connection]) -> None:
+    """Have `insist` repeat the statements of an autocommit connection that run out of memory."""
+    _insisting[connection] = insist
+
+
+def _execute(
+    connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None
+) -> Connection:
     statement = parsed or sql
     try:
         return (
@@ -179,9 +235,23 @@ def parse(connection: Connection, sql: str) -> Statement | None:
     return statements[0] if len(statements) == 1 else None
 
 
+_CLEAN_UP_RETRIES, _CLEAN_UP_PAUSE_S = 20, 0.01
+
+
 def clean_up(connection: Connection, sql: str) -> None:
     """Run a statement that takes away what another one left, even if that was cancelled. Raises errors.Error."""
     with interruption.undisturbed():
+        for _ in range(_CLEAN_UP_RETRIES):
+            try:
+                execute(connection, sql)
+            except errors.OperationalError as error:
+                if error.sqlstate != OUT_OF_MEMORY or sql == "COMMIT":  # That has ended its transaction.
+                    raise
+                time.sleep(
+                    _CLEAN_UP_PAUSE_S
+                )  # It needs a few kB, and whoever has filled the pool fails next.
+            else:
+                return
         execute(connection, sql)
 
 
@@ -266,7 +336,7 @@ def arrow_stream(
         raise translate(error, sql) from None
     except (OSError, pa.ArrowException) as error:
         # Arrow passes DuckDB's exceptions on as its own; the kind is in the text.
-        raise _translated(_class_named_in(str(error)), str(error), sql) from None
+        raise translated(class_named_in(str(error)), str(error), sql) from None
 
 
 TELL_PROGRESS = "SET enable_progress_bar = true; SET enable_progress_bar_print = false"
@@ -464,133 +534,7 @@ def guarded(call: Callable[[], _T], sql: str = "") -> _T:
         raise translate(error, sql) from None
     except OSError as error:
         # An Arrow stream passes the text of DuckDB's exception on, but not its class.
-        kind = _class_named_in(str(error))
+        kind = class_named_in(str(error))
         if kind is _duckdb.Error:
             raise
-        raise _translated(kind, str(error), sql) from None
-
-
-_BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
-    (_duckdb.ParserException, errors.ProgrammingError, "42601"),
-    (_duckdb.SyntaxException, errors.ProgrammingError, "42601"),
-    (_duckdb.CatalogException, errors.ProgrammingError, "42704"),
-    (_duckdb.BinderException, errors.ProgrammingError, "42000"),
-    (_duckdb.ConversionException, errors.DataError, "22P02"),
-    (_duckdb.OutOfRangeException, errors.DataError, "22003"),
-    (_duckdb.TypeMismatchException, errors.DataError, "42804"),
-    (_duckdb.ConstraintException, errors.IntegrityError, "23000"),
-    (_duckdb.InterruptException, errors.QueryCanceledError, "57014"),
-    (_duckdb.TransactionException, errors.OperationalError, "40001"),
-    (_duckdb.OutOfMemoryException, errors.OperationalError, "53200"),
-    (_duckdb.PermissionException, errors.OperationalError, "42501"),
-    (_duckdb.IOException, errors.OperationalError, "58030"),
-    (_duckdb.DependencyException, errors.ProgrammingError, "2BP01"),
-    (_duckdb.NotImplementedException, errors.NotSupportedError, "0A000"),
-    (_duckdb.InvalidInputException, errors.ProgrammingError, "22023"),
-    (_duckdb.InvalidTypeException, errors.ProgrammingError, "42804"),
-    (_duckdb.SequenceException, errors.DataError, "2200H"),
-    (_duckdb.FatalException, errors.InternalError, "XX000"),
-    (_duckdb.InternalException, errors.InternalError, "XX000"),
-)
-
-_OWN_NAME_SUGGESTED = regex(r'\nDid you mean "duckraft_[^\n]*')
-_INVALIDATED = "has been invalidated"
-
-_BY_MESSAGE: tuple[tuple[str, str], ...] = (
-    ("53100", r"^failed to offload data block|No space left on device|Disk quota exceeded"),
-    ("58030", _INVALIDATED),
-    ("42P01", r'^(?:Table|View) with name .* does not exist|^Referenced table "|^Catalog "'),
-    (
-        "42P07",
-        r"^(?:Table|View|Index|Sequence) with name .* already exists|^Could not rename .* already exists",
-    ),
-    ("42723", r"^(?:Macro|Scalar|Table|Aggregate).* Function with name .* already exists"),
-    ("42P06", r"^Schema with name .* already exists"),
-    ("42701", r"^Column with name .* already exists"),
-    ("42710", r"^.* with name .* already exists"),
-    ("3F000", r"^Schema with name .* does not exist|schema .* does not exist"),
-    (
-        "42883",
-        r"Function with name .* does not exist|^No function matches|^Could not choose a best candidate",
-    ),
-    ("42702", r'^Ambiguous reference to column name|^column reference ".*" is ambiguous'),
-    ("42703", r'^Referenced (?:update )?column "?|does not have a column (?:named|with name)'),
-    ("42703", r'^Column ".*" (?:does not exist|referenced)'),
-    ("42601", r"^table .* has \d+ columns but"),
-    ("42803", r"must appear in the GROUP BY clause|^aggregate function"),
-    ("42803", r"^(?:WHERE|GROUP BY) clause cannot contain"),
-    ("42P20", r"window functions? (?:are not allowed|calls cannot)"),
-    ("22008", r"^(?:date|timestamp|time) field value out of range"),
-    ("22003", r"out of range|bignum too large|^Could not cast value .* to DECIMAL"),
-    ("22003", r"""^Could not convert string ['"] *[+-]?\d+\.?\d* *['"] to (?:U?INT\d+|DECIMAL)"""),
-    ("42704", r'^unrecognized configuration parameter "'),
-    ("22012", r"division by zero"),
-    ("22007", r"^(?:date|timestamp|time) field value|invalid (?:date|timestamp) field"),
-    ("23502", r"^NOT NULL constraint failed"),
-    ("23505", r"duplicate key|^Data contains duplicates on indexed column|^PRIMARY KEY or UNIQUE constraint"),
-    ("23505", r"violates (?:primary key|unique) constraint"),
-    ("23514", r"^CHECK constraint failed"),
-    ("23503", r"foreign key constraint"),
-    ("25P02", r"transaction is aborted"),
-    ("25001", r"cannot start a transaction within a transaction"),
-    ("25P01", r"no transaction is active"),
-)
-_SQLSTATES = tuple((state, regex(pattern, re.IGNORECASE)) for state, pattern in _BY_MESSAGE)
-
-_LEADING_KIND = regex(r"^([A-Z][A-Za-z ]+) Error: ")
-
-
-def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
-    """Our error for one of DuckDB's: same message, with SQLSTATE, position in `sql` (if given) and retryable."""
-    return _translated(type(error), str(error), sql)
-
-
-def _translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
-    if issubclass(duck_class, _duckdb.InterruptException) and (why := interruption.notice()) is not None:
-        return why
-    message, byte_offset = _message_and_offset(text)
-    message = _OWN_NAME_SUGGESTED.sub("", message)
-    position = None
-    if byte_offset is not None and sql:
-        position = len(sql.encode()[:byte_offset].decode(errors="ignore")) + 1
-    kind: type[errors.Error] = errors.DatabaseError
-    sqlstate = "XX000"
-    for known_class, our_class, state in _BY_CLASS:
-        if issubclass(duck_class, known_class):
-            kind, sqlstate = our_class, state
-            break
-    if kind is not errors.InternalError and sqlstate != "42601":
-        for state, pattern in _SQLSTATES:
-            if pattern.search(message):
-                sqlstate = state
-                break
-    hint = "Free some space on this disk and try again." if sqlstate == "53100" else None
-    if _INVALIDATED in message:
-        hint = (
-            "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
-        )
-    return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
-
-
-def is_invalidated(error: errors.Error) -> bool:
-    """Whether DuckDB does not let a database be used any more, after a checkpoint that it could not write."""
-    return _INVALIDATED in error.message
-
-
-def _class_named_in(text: str) -> type[_duckdb.Error]:
-    """The class of the exception whose kind DuckDB's text names, such as `Out of Range Error: …`."""
-    name = text.partition(" Error: ")[0].replace(" ", "").lower() + "exception"
-    return next((known for known, _, _ in _BY_CLASS if known.__name__.lower() == name), _duckdb.Error)
-
-
-def _message_and_offset(text: str) -> tuple[str, int | None]:
-    """The message for a person, and the offset in UTF-8 bytes, out of what DuckDB gave (see `errors_as_json`)."""
-    text = _LEADING_KIND.sub("", text, count=1)
-    if not text.startswith("{"):
-        return text.strip(), None
-    try:
-        fields = json.loads(text)
-    except ValueError:
-        return text, None
-    position = fields.get("position")
-    return str(fields.get("exception_message", text)).strip(), int(position) if position is not None else None
+        raise translated(kind, str(error), sql) from None

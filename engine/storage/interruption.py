@@ -56,9 +56,11 @@ class Running:
         "_wake",
         "_watched",
         "_worked_s",
+        "began_s",
         "interrupt",
         "left_at",
         "on_end",
+        "was_decided",
     )
 
     def __init__(self, interrupt: Callable[[], None], timeout_s: float | None = None) -> None:
@@ -69,7 +71,10 @@ class Running:
         self._state = _State.STOPPABLE
         self._token: Token[Running | None] | None = None
         self._wake: Callable[[], None] | None = None
-        self.left_at = self._entered_at = time.monotonic()
+        self.was_decided = False
+        """Whether it has taken a step that is not undone, such as a commit."""
+        self.began_s = time.monotonic()
+        self.left_at = self._entered_at = self.began_s
         """When the last call of its session has ended (`time.monotonic`)."""
         self._worked_s = 0.0
         self._waited_s = 0.0
@@ -85,6 +90,13 @@ class Running:
     def busy(self) -> bool:
         """Whether a call of its session works on it now."""
         return self._busy
+
+    @property
+    def is_executing(self) -> bool:
+        """Whether it is at work and could be stopped, or is being stopped, rather than waiting or committing."""
+        return (
+            self._busy and self._wake is None and (self._state is _State.STOPPABLE or self._error is not None)
+        )
 
     @property
     def error(self) -> QueryCanceledError | None:
@@ -151,6 +163,7 @@ class Running:
     def decide(self) -> None:
         """From now on it can only succeed, or fail by itself. Raises QueryCanceledError if it must stop."""
         self.check()
+        self.was_decided = True
         if self._state is _State.STOPPABLE:
             self._become(_State.DECIDED)
 
@@ -210,6 +223,11 @@ class Running:
             self._watched = True
             with suppress(OperationalError):  # It was interrupted once, at least.
                 watchdog.watch(self, time.monotonic() + _REPEAT_S)
+
+
+def current() -> Running | None:
+    """Return the statement that this thread runs."""
+    return _current.get()
 
 
 def check() -> None:

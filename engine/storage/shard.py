@@ -14,10 +14,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from ..errors import CatalogFileError, Error, MissingShardFileError, invariant
+from ..errors import CatalogFileError, DirectoryInUseError, Error, MissingShardFileError, invariant
 from ..types import quote_identifier, quote_string
 from . import duck
 from .checkpoint_mark import is_checkpoint_mark
+from .error_monitor import OUT_OF_MEMORY
 
 PREFIX = "duckraft_"
 """How the names begin under which shards are attached."""
@@ -195,6 +196,12 @@ def _attach(connection: duck.Connection, number: int, path: Path, database_id: s
         duck.execute(connection, f"ATTACH {quote_string(str(path))} AS {alias(number)}{options}")
         found = duck.rows(connection, f"SELECT database_id, shard FROM {alias(number)}.duckraft.identity")
     except Error as error:
+        if error.sqlstate == OUT_OF_MEMORY:
+            raise
+        if "Unique file handle conflict" in error.message:
+            raise DirectoryInUseError(
+                f'shard file "{path}" is still open in this process', hint="Close what has attached it."
+            ) from None
         raise CatalogFileError(
             f'shard file "{path}" cannot be used: {error.message}',
             hint="The file is damaged or not a shard of this database. Restore the directory from a backup.",

@@ -3,7 +3,8 @@
 Each session appends its own WAL record, waits for the earlier commits of its shards, waits until the record is durable,
 and applies it. Records appended during one fsync or quorum wait share the next one.
 Promises: a transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order.
-A paused shard delays only the commits that write to it.
+A paused shard delays only the commits that write to it. A commit that is durable succeeds: if DuckDB fails to apply it,
+the supervisor has it replayed before anything is read.
 Leaves to others: durability (`commit_log.py`), checkpoints (`store.py`), replay (`recovery.py`).
 """
 
@@ -12,13 +13,14 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
+from ..storage.memory_budget import MemoryBudget
 from ..testing import crashpoints
-from .failures import behind
 from .gate import CommitGate
+from .supervisor import Supervisor
 
 if TYPE_CHECKING:
     from .commit_log import Wal
@@ -77,8 +79,12 @@ class ShardMutex:
 class CommitPipeline:
     """That of one database. Safe for threads."""
 
-    def __init__(self, gate: CommitGate, applying: Applying) -> None:
+    def __init__(
+        self, gate: CommitGate, applying: Applying, supervisor: Supervisor, memory: MemoryBudget
+    ) -> None:
         self._gate = gate
+        self._supervisor = supervisor
+        self._memory = memory
         self._applying = applying
         self._admission = threading.Condition(threading.Lock())
         self._sequences = itertools.count(1)
@@ -93,13 +99,14 @@ class CommitPipeline:
         for writer in writers:
             if not writer.rows:
                 writer.store.memtable.flush()  # Before logging, a failure only aborts the transaction.
+                writer.verify()
         operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
         mutexes = [writer.store.mutex for writer in writers]
         may_be_logged = False
         with (in_progress := threading.Lock()):
             try:
                 with self._admission:
-                    self._admit(writers)
+                    self._admit(transaction, writers)
                     may_be_logged = True
                     if wal is None:
                         sequence = next(self._sequences)
@@ -113,15 +120,16 @@ class CommitPipeline:
                 self._finish(wal, transaction, writers, sequence)
             except BaseException as error:
                 if may_be_logged and not isinstance(error, Error):  # No later record may overtake this one.
-                    _fail(writers, OperationalError("a commit was interrupted"))
+                    self._abandon(wal, writers, OperationalError("a commit was interrupted"))
                 raise
         crashpoints.reach("acknowledged")
         if interrupt is not None:
             raise interrupt
 
-    def _admit(self, writers: Sequence[ShardWriter]) -> None:
+    def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
         while any(writer.store.mutex.excludes(writer) for writer in writers):
             self._admission.wait()
+        self._supervisor.check(transaction.generation)
         for writer in writers:
             writer.store.check()
 
@@ -134,26 +142,30 @@ class CommitPipeline:
         crashpoints.reach("decision-synced")
         if len(writers) > 1:
             transaction.enter("apply")
-        try:
-            self._apply(writers, sequence)
-        except Error as error:
-            _fail(writers, error)
-            raise
-        if wal is not None:
+        self._apply(writers, sequence)
+        if wal is None:
+            self._supervisor.check()  # There is nothing to replay.
+        else:
             wal.applied(sequence)
 
     def _apply(self, writers: Sequence[ShardWriter], sequence: int) -> None:
-        for writer in writers:
-            if writer.store.failure is not None:
-                raise behind(writer.store.failure)
-            if not writer.rows:
+        in_duckdb = [writer for writer in writers if not writer.rows]
+        with self._memory.reserve() if in_duckdb else nullcontext():
+            for writer in in_duckdb:
                 with suppress(Error):  # `apply` retries this, but inside the gate.
                     writer.store.memtable.flush()
-        with self._applying([writer.number for writer in writers]), self._gate.committing() as number:
-            for writer in writers:
-                writer.apply(sequence)
-                writer.committed = number
-                crashpoints.reach("decision-applied")
+            with self._applying([writer.number for writer in writers]), self._gate.committing() as number:
+                for writer in writers:
+                    writer.apply(sequence)
+                    writer.committed = number
+                    crashpoints.reach("decision-applied")
+
+    def _abandon(self, wal: Wal | None, writers: Sequence[ShardWriter], error: Error) -> None:
+        """Leave a commit that may be logged to recovery."""
+        if wal is not None and wal.is_replicated:
+            for writer in writers:  # The Raft log waits for this commit, so the node has to start again.
+                writer.store.fail(error)
+        self._supervisor.report(error)
 
 
 def _wait_for(commits: Iterable[threading.Lock]) -> KeyboardInterrupt | None:
@@ -167,8 +179,3 @@ def _wait_for(commits: Iterable[threading.Lock]) -> KeyboardInterrupt | None:
             except KeyboardInterrupt as error:
                 interrupt = error
     return interrupt
-
-
-def _fail(writers: Sequence[ShardWriter], error: Error) -> None:
-    for writer in writers:
-        writer.store.fail(error)

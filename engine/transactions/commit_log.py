@@ -36,7 +36,9 @@ class CommitLog(Protocol):
 
 
 class Wal(Protocol):
-    """One log for all shards."""
+    """One log for all shards. is_replicated: whether it is a `ClusterLog`."""
+
+    is_replicated: bool
 
     def shard_log(self, number: int) -> CommitLog:
         """The log as a shard sees it."""

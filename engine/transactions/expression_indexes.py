@@ -122,7 +122,7 @@ class ExpressionIndexes:
         return known
 
     def _read(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:
-        connection = self._instance.cursor()
+        connection = duck.cursor(self._instance)
         try:
             found: dict[Hashable, list[ExpressionIndex]] = {}
             for index in expression_indexes(connection):

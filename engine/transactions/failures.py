@@ -1,19 +1,10 @@
-"""What a session is told of a commit that is in the log, or may be, and went wrong behind it."""
+"""The errors of a WAL that cannot be written."""
 
 from __future__ import annotations
 
-from ..errors import Error, NotShownError, OperationalError
+from ..errors import Error, OperationalError
 
 REOPEN = "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
-
-
-def behind(error: Error) -> Error:
-    """The error of a commit that is in the logs, and cannot be seen before the database is opened again."""
-    return NotShownError(
-        f"the write is committed, but could not be made visible: {error.message}",
-        sqlstate="53100" if error.sqlstate == "53100" else "58030",
-        hint=REOPEN,
-    )
 
 
 def outcome_unknown(error: Error) -> Error:

@@ -32,6 +32,8 @@ _RESTORE = "Part of the directory comes from an older copy. Restore the whole di
 class LocalWal:
     """A `Wal` in an existing directory, open until `log` is closed. Safe for threads. Raises errors.Error."""
 
+    is_replicated = False
+
     def __init__(self, path: Path, database_id: str, sync: Sync = os.fdatasync) -> None:
         self.path = path
         self.log = SegmentedLog.open(path, database_id=database_id, shard=ALL_SHARDS, create=False, sync=sync)

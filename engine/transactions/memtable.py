@@ -12,9 +12,12 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 
-from ..errors import Error, OperationalError
+from ..errors import Error, OperationalError, QueryCanceledError
 from ..storage import duck, interruption, settings, shard
+from ..storage.error_monitor import OUT_OF_MEMORY
+from ..storage.memory_budget import MemoryBudget
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
 from .row_cache import RowCache
@@ -29,7 +32,13 @@ class Memtable:
     """Safe for threads. applied: called with the sequence of the last WAL record that DuckDB has, once it has it."""
 
     def __init__(
-        self, instance: duck.Connection, number: int, applied: Callable[[int], None], *, has_log: bool
+        self,
+        instance: duck.Connection,
+        number: int,
+        applied: Callable[[int], None],
+        memory: MemoryBudget,
+        *,
+        has_log: bool,
     ) -> None:
         self.cache = RowCache(number, self._query)
         self.flushes = 0
@@ -38,6 +47,7 @@ class Memtable:
         self._instance = instance
         self._number = number
         self._applied = applied
+        self._memory = memory
         self._has_log = has_log
         self._idle: list[duck.Connection] = []
         self._lock = threading.Lock()
@@ -126,8 +136,7 @@ class Memtable:
             if self._frozen is not None:
                 if self.is_held_up():
                     self._unpinned.wait()
-                is_retry, self._was_tried = self._was_tried, True
-                self._write(*self._frozen, is_retry=is_retry)
+                self._write(*self._frozen)
 
     def wait(self) -> None:
         """Return when a flush that is running has ended, and a checkpoint that would hold up the next."""
@@ -147,24 +156,14 @@ class Memtable:
         while self._idle:
             self._idle.pop().close()
 
-    def _write(self, writes: WriteSet, sequence: int, *, is_retry: bool) -> None:
-        number = self._number
+    def _write(self, writes: WriteSet, sequence: int) -> None:
         try:
-            with interruption.undisturbed(), self._connection() as connection, self.cache.changing(writes):
-                # An interrupt may have come just after the COMMIT of the last attempt.
-                if not is_retry or shard.last_applied(connection, number) < sequence:
-                    duck.execute(connection, "BEGIN")
-                    writes.run(connection, number)
-                    shard.note_applied(connection, number, sequence)
-                    if not self._has_log:
-                        shard.forget_applied(connection, number, sequence)  # No checkpoint does it.
-                    duck.execute(connection, "COMMIT")
+            self._memory.insist(partial(self._commit, writes, sequence))
         except Error as error:
             raise OperationalError(
-                f"could not make committed rows visible on {shard.alias(number)}: {error.message}",
+                f"could not make committed rows visible on {shard.alias(self._number)}: {error.message}",
                 sqlstate=error.sqlstate,
-                hint="The rows are safe in the WAL. Retry when memory or disk space is available, or reopen "
-                "the database.",
+                hint="The rows are safe in the WAL. Retry when memory or disk space is available.",
                 retryable=True,
             ) from None
         self._applied(sequence)
@@ -172,7 +171,27 @@ class Memtable:
             self._frozen = None
             self.flushes += 1
 
+    def _commit(self, writes: WriteSet, sequence: int) -> None:
+        number, is_retry, self._was_tried = self._number, self._was_tried, True
+        with interruption.undisturbed(), self._connection() as connection, self.cache.changing(writes):
+            # An interrupt may have come just after the COMMIT of the last attempt.
+            if not is_retry or shard.last_applied(connection, number) < sequence:
+                duck.execute(connection, "BEGIN")
+                writes.run(connection, number)
+                shard.note_applied(connection, number, sequence)
+                if not self._has_log:
+                    shard.forget_applied(connection, number, sequence)  # No checkpoint does it.
+                duck.execute(connection, "COMMIT")
+
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:
+        try:
+            return self._read(sql, parameters)
+        except OperationalError as error:
+            if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
+                raise
+        return self._memory.insist(partial(self._read, sql, parameters))  # A lookup is never the cause.
+
+    def _read(self, sql: str, parameters: Parameters) -> list[Row]:
         with self._connection() as connection:
             return duck.rows(connection, sql, parameters)
 
@@ -181,7 +200,7 @@ class Memtable:
         try:
             connection = self._idle.pop()
         except IndexError:
-            connection = self._instance.cursor()
+            connection = duck.cursor(self._instance)
             settings.settle(connection)
             shard.use(connection, self._number)
         try:

@@ -11,9 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
 
 from ..lazy import dataclass
 from ..storage import duck, interruption
+from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import StoredParts
 
 Bodies = Callable[[], Iterator[bytes]]
@@ -30,7 +32,10 @@ class _Pinned:
 class PinnedParts:
     """mutex: the shard's. All methods but `ending` are called by its holder, or while a commit is applied."""
 
-    def __init__(self, instance: duck.Connection, mutex: AbstractContextManager[None]) -> None:
+    def __init__(
+        self, instance: duck.Connection, mutex: AbstractContextManager[None], memory: MemoryBudget
+    ) -> None:
+        self._memory = memory
         self._instance = instance
         self._mutex = mutex
         self._pinned: dict[str, _Pinned] = {}
@@ -67,9 +72,12 @@ class PinnedParts:
     def store(self) -> None:
         """Insert the rows of all of them. Raises errors.Error; then the rest stays pinned."""
         for transaction, pinned in list(self._pinned.items()):
-            with interruption.undisturbed(), closing(self._instance.cursor()) as connection:
-                duck.execute(connection, "BEGIN")
-                for insert in pinned.parts.inserts(pinned.bodies()):
-                    duck.execute(connection, insert.sql, insert.parameters)
-                duck.execute(connection, "COMMIT")
+            self._memory.insist(partial(self._insert, pinned))
             self.remove(transaction)
+
+    def _insert(self, pinned: _Pinned) -> None:
+        with interruption.undisturbed(), closing(duck.cursor(self._instance)) as connection:
+            duck.execute(connection, "BEGIN")
+            for insert in pinned.parts.inserts(pinned.bodies()):
+                duck.execute(connection, insert.sql, insert.parameters)
+            duck.execute(connection, "COMMIT")

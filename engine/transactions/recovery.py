@@ -1,4 +1,4 @@
-"""Crash recovery of an embedded database: each shard replays the commits that follow its last checkpoint.
+"""Recovery: each shard replays the commits that follow its last checkpoint, after a crash or a failure of DuckDB.
 
 Promises: afterwards every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery
 changes nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
@@ -7,60 +7,77 @@ Leaves to others: the files (`storage`), the catalog (`running/defining/recovery
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
+from functools import partial
 from typing import NamedTuple
 
 from ..errors import Error, LogDamagedError
 from ..storage import duck, settings, shard
 from ..storage.log import EntryKind
+from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import Operation, apply, joined, of_commit
 from ..testing import crashpoints
 from . import records
 from .expression_indexes import ExpressionIndex, indexes_refusing
-from .local_wal import LocalPart, LocalWal, unlisted_shard
+from .local_wal import LocalWal, unlisted_shard
 from .store import ShardStore
 
 _BATCH_COMMITS = 1024
 _BATCH_BYTES = 4 << 20
 """The limits of what a shard replays in one DuckDB transaction."""
+_NOT_THE_RECORDS_FAULT = ("53", "58")
+"""The SQLSTATE classes for a lack of resources and for I/O errors, which must not be reported as corruption."""
 
 
-class _Commit(NamedTuple):
-    """One shard's part of a commit. earlier: the sequences of its OPERATIONS. last: those in the COMMIT itself."""
+class Commit(NamedTuple):
+    """One shard's part of a commit. earlier: reads the operations logged ahead. last: those in the COMMIT itself."""
 
+    number: int
     sequence: int
-    earlier: Sequence[int]
+    earlier: Callable[[], Iterable[bytes]]
     last: bytes
 
 
 def recover(
-    wal: LocalWal, stores: Mapping[int, ShardStore], instance: duck.Connection
+    wal: LocalWal, stores: Mapping[int, ShardStore], instance: duck.Connection, memory: MemoryBudget
 ) -> list[ExpressionIndex]:
-    """Bring every shard up to the end of the WAL. Raises errors.Error.
-
-    Returns the indexes that a shard had to drop, which other shards may still have.
-    """
+    """Bring every shard of an embedded database up to the end of the WAL. Returns and raises as `replay`."""
     for store in stores.values():
         store.read_applied()
     applied = {number: store.applied for number, store in stores.items()}
     wal.check_files(applied)
+    wal.log.sync(wal.log.last_sequence)  # A commit may have been interrupted before its fsync.
+    return replay(_missing_commits(wal, applied), stores, instance, memory)
+
+
+def replay(
+    commits: Iterable[Commit],
+    stores: Mapping[int, ShardStore],
+    instance: duck.Connection,
+    memory: MemoryBudget,
+) -> list[ExpressionIndex]:
+    """Apply commits that the shard files lack, in the order of the WAL. Raises errors.Error.
+
+    Returns the indexes that a shard had to drop, which other shards may still have.
+    """
     with ExitStack() as stack:
         replays = {
-            number: _Replay(store, wal.shard_log(number), stack.enter_context(closing(instance.cursor())))
+            number: _Replay(store, stack.enter_context(closing(duck.cursor(instance))), memory)
             for number, store in stores.items()
         }
-        for number, commit in _missing_commits(wal, applied):
-            wal.retain(number, min(commit.earlier, default=commit.sequence))
-            replays[number].add(commit)
-        for replay in replays.values():
-            replay.flush()
+        for commit in commits:
+            replays[commit.number].add(commit)
+        for one in replays.values():
+            one.flush()
             crashpoints.reach("recovery-replayed")
-    return [index for replay in replays.values() for index in replay.dropped]
+    return [index for one in replays.values() for index in one.dropped]
 
 
-def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[tuple[int, _Commit]]:
-    """The commits that the shard files lack, each with its shard."""
+def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[Commit]:
+    """Yield the commits that the shard files lack, and have the WAL retain them."""
+    for number in applied:
+        wal.shard_log(number).size_bytes = 0
     earlier: dict[tuple[str, int], list[int]] = {}
     for entry in wal.log:
         if entry.kind not in (EntryKind.OPERATIONS, EntryKind.COMMIT):
@@ -75,23 +92,28 @@ def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[tupl
                 continue
             sequences = earlier.pop((entry.transaction, number), ())
             if is_missing:
-                yield number, _Commit(entry.sequence, sequences, operations)
+                wal.retain(number, min(sequences, default=entry.sequence))
+                yield Commit(number, entry.sequence, partial(_bodies, wal, number, sequences), operations)
+
+
+def _bodies(wal: LocalWal, number: int, sequences: Sequence[int]) -> Iterator[bytes]:
+    return (wal.shard_log(number).read(sequence).body for sequence in sequences)
 
 
 class _Replay:
     """Replays one shard's commits in batches. dropped: the indexes that rejected committed rows."""
 
-    def __init__(self, store: ShardStore, log: LocalPart, connection: duck.Connection) -> None:
+    def __init__(self, store: ShardStore, connection: duck.Connection, memory: MemoryBudget) -> None:
         self.dropped: list[ExpressionIndex] = []
         self._store = store
-        self._log = log
+        self._memory = memory
         self._connection = connection
-        self._batch: list[_Commit] = []
+        self._batch: list[Commit] = []
         self._batch_bytes = 0
         settings.settle(connection)
         shard.use(connection, store.number)
 
-    def add(self, commit: _Commit) -> None:
+    def add(self, commit: Commit) -> None:
         """Take the next commit. Raises errors.Error."""
         self._batch.append(commit)
         self._batch_bytes += len(commit.last)
@@ -104,11 +126,12 @@ class _Replay:
         if batch:
             self._apply(batch)
 
-    def _apply(self, batch: Sequence[_Commit]) -> None:
+    def _apply(self, batch: Sequence[Commit]) -> None:
         try:
-            self._commit(batch)
+            self._memory.insist(partial(self._commit, batch))
         except Error as error:
-            self._roll_back()
+            if error.sqlstate[:2] in _NOT_THE_RECORDS_FAULT or error.sqlstate == "XX000":
+                raise
             # DuckDB cannot do everything in one transaction that it did in several, such as index updated rows.
             if half := len(batch) // 2:
                 self._apply(batch[:half])
@@ -120,7 +143,7 @@ class _Replay:
                     hint="The record does not match the shard file. Restore the directory from a backup.",
                 ) from None
 
-    def _drop_indexes(self, batch: Sequence[_Commit]) -> bool:
+    def _drop_indexes(self, batch: Sequence[Commit]) -> bool:
         """Retry without the indexes that reject the rows; whether that succeeded."""
         try:
             self._run(batch)
@@ -128,27 +151,31 @@ class _Replay:
             self._roll_back()
             for index in refusing:
                 duck.execute(self._connection, f"DROP INDEX IF EXISTS {index.qualified}")
-            self._commit(batch, refusing)
+            self._memory.insist(partial(self._commit, batch, refusing))
         except Error:
             return False
         self.dropped += refusing
         return True
 
-    def _commit(self, batch: Sequence[_Commit], without: Sequence[ExpressionIndex] = ()) -> None:
-        self._run(batch, without)
-        duck.execute(self._connection, "COMMIT")
+    def _commit(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> None:
+        try:
+            self._run(batch, without)
+            duck.execute(self._connection, "COMMIT")
+        except Error:
+            self._roll_back()
+            raise
         self._store.applied = batch[-1].sequence
 
-    def _run(self, batch: Sequence[_Commit], without: Sequence[ExpressionIndex] = ()) -> None:
+    def _run(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> None:
         """without: indexes that are not created."""
         duck.execute(self._connection, "BEGIN")
         for operation in joined(self._operations(batch)):
             if not any(index.is_defined_by(operation.sql) for index in without):
                 apply(self._connection, operation)
 
-    def _operations(self, batch: Sequence[_Commit]) -> Iterator[Operation]:
+    def _operations(self, batch: Sequence[Commit]) -> Iterator[Operation]:
         for commit in batch:
-            yield from of_commit((self._log.read(sequence).body for sequence in commit.earlier), commit.last)
+            yield from of_commit(commit.earlier(), commit.last)
 
     def _roll_back(self) -> None:
         with suppress(Error):  # A failed COMMIT has already ended the transaction.

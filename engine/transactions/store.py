@@ -6,7 +6,7 @@ known what is missing.
 Promises: commits are applied in the order of the log. Point writes commit during a checkpoint, and stay in the memtable
 until it has ended. After an fsync that failed the shard takes no more changes until
 the database is opened again.
-Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`).
+Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`), failures of DuckDB (`supervisor.py`).
 """
 
 from __future__ import annotations
@@ -18,15 +18,18 @@ from contextlib import contextmanager, nullcontext, suppress
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, interruption, shard
+from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
+from ..storage.memory_budget import MemoryBudget
 from ..testing import crashpoints
 from ..types import Parameters
 from .commit import ShardMutex
 from .commit_log import CommitLog
-from .failures import REOPEN, behind
+from .failures import REOPEN
 from .memtable import Memtable
 from .pinned_parts import PinnedParts
 from .staged_writes import StagedWrites
+from .supervisor import Supervisor
 from .write_set import TableKey, WriteSet
 
 CHECKPOINT_BYTES = 64 << 20
@@ -35,6 +38,10 @@ CHECKPOINT_ENTRIES = 100_000
 
 _AGAIN_PART = 16
 """Where a checkpoint could not be written, after which part of that it is tried again."""
+
+_INDEX_PART = 64
+"""After which part it is due while indexes exceed the memory limit: it releases the index blocks that it writes."""
+_MOST_DOUBLINGS = 4
 
 KEPT_TEXTS = 128
 LONGEST_KEPT_TEXT = 8192
@@ -56,7 +63,10 @@ class ShardStore:
         instance: duck.Connection,
         mutex: ShardMutex,
         staged: StagedWrites,
+        supervisor: Supervisor,
+        memory: MemoryBudget,
     ) -> None:
+        self.supervisor = supervisor
         self.number = number
         self.log = log
         self.commits = 0
@@ -68,18 +78,29 @@ class ShardStore:
         """The shard's last sequence at its latest automatic checkpoint, successful or not."""
         self.applied = 0
         """The sequence of the last entry that was applied."""
-        self._instance = instance
+        self.committed = 0
+        """The sequence of the last commit that counts as visible: in DuckDB, in the memtable, or after a restart."""
+        self._memory = memory
         self._staged = staged
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
         self._due_bytes = CHECKPOINT_BYTES
         self._due_sequence = CHECKPOINT_ENTRIES if log is None else log.last_sequence + CHECKPOINT_ENTRIES
+        self._failed_checkpoints = 0
+        """How many in a row have run out of memory. Each doubles the reserve of the next."""
         self._copies = 0
         """How many copies are made of the shard's file now."""
         self._backups = 0
         self.overrun_backups = 0
         """How often its file may have changed under a backup."""
-        self.memtable = Memtable(instance, number, self._note_applied, has_log=log is not None)
-        self.pinned = PinnedParts(instance, mutex)
+        self.use(instance)
+
+    def use(self, instance: duck.Connection) -> None:
+        """Work with the shard's file as this instance has just attached it: all later commits have to be replayed."""
+        self._instance = instance
+        self.memtable = Memtable(
+            instance, self.number, self._note_applied, self._memory, has_log=self.log is not None
+        )
+        self.pinned = PinnedParts(instance, self.mutex, self._memory)
 
     def read_applied(self) -> None:
         """Find out how far the shard's file has come. Raises errors.Error."""
@@ -100,7 +121,8 @@ class ShardStore:
         self._execute(connection, f"SELECT 1 FROM {tables} LIMIT 0")
 
     def check(self) -> None:
-        """Raise OperationalError if the shard takes no more changes."""
+        """Raise OperationalError if the shard takes no more changes, or none until a restart has ended."""
+        self.supervisor.check()
         if self.failure is not None:
             raise OperationalError(
                 f"{shard.alias(self.number)} no longer accepts writes: {self.failure.message}",
@@ -114,7 +136,10 @@ class ShardStore:
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
         """As `CommitLog.append`."""
-        self.check()
+        if (
+            kind is not EntryKind.ABORT or self.failure is not None
+        ):  # A restart must not retain aborted records.
+            self.check()
         if self.log is None:
             raise InternalError("an in-memory shard has no WAL")
         return self.log.append(kind, transaction, body)
@@ -142,8 +167,11 @@ class ShardStore:
 
         staged: a second transaction that belongs to the same entry. No checkpoint can come between the two. tables: all
         that they have written, if that is known.
-        Raises errors.Error; then the shard has failed, since its file no longer follows its log.
+        If DuckDB fails, the instance is down before the gate opens, and its restart replays the entry.
         """
+        self.committed = sequence
+        if self.supervisor.is_down:
+            return
         try:
             self.memtable.flush()  # Seldom: whoever commits has done it before the log had anything.
             with interruption.undisturbed(), self.memtable.cache.changing(None, tables):
@@ -151,10 +179,10 @@ class ShardStore:
                     self._execute(staged, "COMMIT")
                 self._execute(connection, "COMMIT")
         except Error as error:
-            self.fail(error)
-            raise behind(error) from None
-        self.applied = sequence
-        self.commits += 1
+            self.supervisor.report(error)
+        else:
+            self.applied = sequence
+            self.commits += 1
 
     def checkpoint(self, *, is_urgent: bool = False) -> bool:
         """Bring what was applied into the shard's file, and take from the log what is not needed any more.
@@ -200,12 +228,15 @@ class ShardStore:
         self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
         self.memtable.flush()
         crashpoints.reach("checkpoint-begun")
-        connection, applied = self._instance.cursor(), self.applied
+        connection, applied = duck.cursor(self._instance), self.applied
         try:
             if self.log is not None:
                 self.log.prepare_checkpoint()
             self.pinned.store()
-            with interruption.undisturbed():
+            with (
+                interruption.undisturbed(),
+                self._memory.reserve(is_long=True, failures=self._failed_checkpoints),
+            ):
                 if self.log is not None:
                     self._note(connection)
                 with (
@@ -216,12 +247,13 @@ class ShardStore:
         except Error as error:
             if error.sqlstate == "40001":
                 return False
-            if duck.is_invalidated(error):
-                self.fail(error)
+            if mentions_memory(error):
+                self._failed_checkpoints = min(self._failed_checkpoints + 1, _MOST_DOUBLINGS)
             raise
         finally:
             connection.close()
         crashpoints.reach("checkpoint-written")
+        self._failed_checkpoints = 0
         if self.log is not None:
             self._postpone_checkpoint(0, self.log.last_sequence)
             self.log.checkpointed(applied)
@@ -237,9 +269,11 @@ class ShardStore:
 
     @property
     def is_checkpoint_due(self) -> bool:
-        """Whether so much was logged that recovery would be slow."""
-        log = self.log
-        if log is None or (log.size_bytes < self._due_bytes and log.last_sequence < self._due_sequence):
+        """Whether so much was logged that recovery would be slow, or indexes have to leave memory."""
+        log, due_bytes = self.log, self._due_bytes
+        if self._memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:  # Not if one has just failed.
+            due_bytes //= _INDEX_PART
+        if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False
         return not self._staged.defers_checkpoint()
 
@@ -263,10 +297,12 @@ class ShardStore:
             raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:
             with self.mutex:  # A commit that is on its way is noted, too.
+                self.supervisor.check()
                 self._note(self._instance)
 
     def keep(self, rows: WriteSet, sequence: int) -> None:
         """Take rows into the memtable whose entry has this sequence. Called in WAL order, inside the gate."""
+        self.committed = sequence
         self.memtable.add(rows, sequence)
         self.commits += 1
 

@@ -80,6 +80,8 @@ class Transaction:
     defines: bool = False
     unseen: frozenset[tuple[str, str]] = frozenset()
     catalog_version: int = 0
+    generation: int = 0
+    """That of the supervisor when it began. It cannot commit in another."""
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id

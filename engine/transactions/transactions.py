@@ -18,6 +18,7 @@ from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..sql.isolation import Isolation
 from ..storage import duck, interruption
+from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
 from ..threads import meanwhile
 from .commit import CommitPipeline
@@ -30,6 +31,7 @@ from .lull import Lulls
 from .prepared import PreparedTransactions
 from .snapshots import Snapshots
 from .staged_writes import StagedWrites
+from .supervisor import Supervisor, outcome_unknown
 from .transaction import State, Transaction
 from .waiting import IfTaken, Locks
 from .watches import Watches
@@ -88,7 +90,10 @@ class Transactions:
         self,
         applying: Callable[[Sequence[int]], AbstractContextManager[None]],
         statement: Callable[[str], str] = lambda _owner: "",
+        memory: MemoryBudget | None = None,
     ) -> None:
+        self.supervisor = Supervisor()
+        self.memory = memory or MemoryBudget()
         self.gate = CommitGate(self.show, self.show, self.is_held_up)
         self.holds = CommitHolds()
         self.lulls = Lulls()
@@ -115,10 +120,12 @@ class Transactions:
         """What ends changes of definitions that transactions have made, once there were any."""
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
         """Gives the keys of the tables that show what is not committed."""
+        self.is_defining: Callable[[], bool] = lambda: False
+        """Whether the calling thread is running DDL."""
         self.is_standby: Callable[[], bool] = lambda: False
         self.has_subscribers: Callable[[], bool] = lambda: False
         """Whether rows of any table are captured for change streams."""
-        self._pipeline = CommitPipeline(self.gate, applying)
+        self._pipeline = CommitPipeline(self.gate, applying, self.supervisor, self.memory)
         self._ids = TransactionIds()
         self._snapshot_s = 0.0
 
@@ -127,12 +134,23 @@ class Transactions:
         """The WAL; None for a database in memory."""
         return self.cluster_log or self.local_wal
 
+    @property
+    def failure(self) -> Error | None:
+        """Why the database, or a shard of it, accepts no writes until it is opened again."""
+        failures = (self.supervisor.failure, *(store.failure for store in list(self.stores.values())))
+        return next(filter(None, failures), None)
+
     def add_shard(self, number: int, instance: duck.Connection) -> ShardStore:
-        """A shard that was attached takes part from now on."""
+        """A shard that was attached takes part from now on, or again after a restart."""
+        if (store := self.stores.get(number)) is not None:
+            store.use(instance)
+            return store
         from .store import ShardStore  # Late: a database without shards opens faster.
 
         log = None if self.wal is None else self.wal.shard_log(number)
-        store = ShardStore(number, log, instance, self._pipeline.new_mutex(), self.staged)
+        store = ShardStore(
+            number, log, instance, self._pipeline.new_mutex(), self.staged, self.supervisor, self.memory
+        )
         self.stores[number] = store
         return store
 
@@ -141,6 +159,7 @@ class Transactions:
 
         Whoever reads shards does this first; a snapshot, and a session's connection to a shard, do it themselves.
         """
+        self.supervisor.check()
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush()
 
@@ -185,7 +204,7 @@ class Transactions:
         """
         from .recovery import recover
 
-        return [] if self.local_wal is None else recover(self.local_wal, self.stores, instance)
+        return [] if self.local_wal is None else recover(self.local_wal, self.stores, instance, self.memory)
 
     def checkpoint(self) -> None:
         """Bring every shard's file up to its log.
@@ -238,7 +257,10 @@ class Transactions:
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement
         )
-        transaction.catalog_version = self.catalog_version()
+        transaction.catalog_version, transaction.generation = (
+            self.catalog_version(),
+            self.supervisor.generation,
+        )
         self.active[transaction.id] = transaction
         self.locks.enlist(transaction.id, session)
         return transaction
@@ -315,6 +337,7 @@ class Transactions:
                         tables_of({whole for whole, _ in transaction.locked}, (writer.number,)) or None
                     )
             if writers:
+                self.supervisor.check(transaction.generation)
                 self.check_takes_changes(transaction)
                 check_new_rows(transaction.writers, self.indexes_written(transaction))
             interruption.decide()
@@ -340,6 +363,8 @@ class Transactions:
                         self._checkpoint_automatically(self.local_wal, writer.store)
         finally:
             self._end(transaction)
+        if writers and transaction.implicit and self.supervisor.is_down and self.is_defining():
+            raise outcome_unknown()  # The next step of the DDL would work on shards that lack this one.
         for writer in writers:
             writer.store.memtable.flush_if_due()
         if self.cluster_log is not None and transaction.sequence:
@@ -358,6 +383,7 @@ class Transactions:
             modes=transaction.modes,
             is_counted=False,
             log_id=transaction.log_id,
+            generation=transaction.generation,
         )
         transaction.writers, transaction.locked, transaction.log_id = {}, [], self._ids.next()
         return part

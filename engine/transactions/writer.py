@@ -12,9 +12,10 @@ from collections.abc import Callable, Hashable, Iterator, Set
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ..errors import Error
+from ..errors import Error, OperationalError, SerializationError
 from ..sql.target import beginning_of, name_of_target
 from ..storage import duck
+from ..storage.error_monitor import error_monitor
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, apply, decode, encode, joined
 from ..storage.row_writes import unmarked
@@ -62,6 +63,7 @@ class ShardWriter:
         self.committed: int | None = None
         """The number of its commit, once it was made visible."""
         self._rebuilds = rebuilds
+        self._generation = store.supervisor.generation
         self._pending: list[Operation] = []
         self._logged: list[int] = []
         self._logged_count = 0
@@ -69,6 +71,7 @@ class ShardWriter:
         self.changed = False
         """Whether there is anything to commit. `record` says so; whoever need not record says it himself."""
         self._keeps = False
+        self._errors_before = error_monitor.serial
 
     @property
     def recording(self) -> bool:
@@ -161,8 +164,25 @@ class ShardWriter:
         del self._pending[max(mark - self._logged_count, 0) :]
         self.changed = bool(self._pending or self._logged)
 
+    def verify(self) -> None:
+        """Raise errors.Error if DuckDB has aborted the transaction, whose COMMIT would then silently roll back.
+
+        The statement that failed should have raised. This guards against a caller that has ignored its error.
+        """
+        if self.is_open and error_monitor.serial != self._errors_before:
+            for connection in filter(None, (self.connection, self.staged)):
+                try:
+                    duck.execute(connection, "SELECT 1")
+                except OperationalError as error:
+                    if error.sqlstate != "25P02":
+                        raise
+                    raise SerializationError(
+                        "transaction aborted: one of its writes failed in DuckDB",
+                        hint="Retry the transaction.",
+                    ) from None
+
     def apply(self, sequence: int) -> None:
-        """Make the commit visible that is the entry of this sequence. Raises as `ShardStore.apply`."""
+        """Make the commit visible that is the entry of this sequence, as `ShardStore.apply` does."""
         self.sequence = sequence
         if self.rows:
             self.store.keep(self.rows, sequence)
@@ -179,7 +199,7 @@ class ShardWriter:
             self.staged = None
 
     def roll_back(self) -> None:
-        """Leave the DuckDB transaction; one that DuckDB has already ended counts as left. Raises errors.Error."""
+        """Leave the DuckDB transaction; one that DuckDB or a restart has ended counts as left. Raises errors.Error."""
         if self.staged is not None:
             roll_back_and_close(self.staged)
             self.staged = None
@@ -189,7 +209,7 @@ class ShardWriter:
         try:
             duck.clean_up(self.connection, "ROLLBACK")
         except Error as error:
-            if error.sqlstate != "25P01":
+            if error.sqlstate != "25P01" and self.store.supervisor.generation == self._generation:
                 raise
 
     def operations(self) -> Iterator[Operation]:

@@ -16,11 +16,13 @@ _ANSWER_S = 5.0
 
 
 async def why_dead(server: Server) -> str | None:
-    """Why the process should be started anew; None if it lives: the thread that moves the clients' bytes answers."""
+    """Why the process should be started anew; None if its database can work, and its event loop answers."""
 
     async def answer() -> None:
         return
 
+    if (failure := server.database.gateway.transactions.failure) is not None:
+        return failure.message
     asked = asyncio.wrap_future(asyncio.run_coroutine_threadsafe(answer(), server.loop))
     try:
         await asyncio.wait_for(asked, _ANSWER_S)
@@ -35,6 +37,11 @@ def why_not_ready(server: Server) -> str | None:
         return "the server is shutting down"
     if not server.may_run.is_set():
         return "the server is paused"
+    transactions = server.database.gateway.transactions
+    if transactions.failure is not None:
+        return transactions.failure.message
+    if transactions.supervisor.is_down:
+        return "the database is recovering from a failure of DuckDB"
     cluster = server.database.gateway.cluster
     return None if cluster is None else _why_apart(cluster)
 

@@ -10,10 +10,7 @@ from collections.abc import Callable
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.storage import duck
-
-_LIMIT = "SELECT TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit')))"
-_OUT_OF_MEMORY = "53200"
+from duckraft.engine.storage.error_monitor import OUT_OF_MEMORY
 
 
 class MemoryShare:
@@ -23,8 +20,7 @@ class MemoryShare:
         self._gateway = gateway
         self._processes = processes
         self._divisor = 1
-        with gateway.asking(about_rows=False) as connection:
-            self._whole_bytes: int | None = duck.rows(connection, _LIMIT)[0][0]
+        self._whole_bytes = gateway.transactions.memory.limit_bytes
         self.adjust()
 
     def adjust(self) -> None:
@@ -33,11 +29,11 @@ class MemoryShare:
         if divisor == self._divisor or self._whole_bytes is None:
             return
         try:
-            with gateway.settings_changes, gateway.asking(about_rows=False) as connection:
-                duck.execute(connection, f"SET GLOBAL memory_limit = '{self._whole_bytes // divisor} bytes'")
+            with gateway.settings_changes:
+                gateway.transactions.memory.set_limit(f"{self._whole_bytes // divisor} bytes")
                 gateway.settings_version += 1
         except OperationalError as error:
-            if error.sqlstate != _OUT_OF_MEMORY:
+            if error.sqlstate != OUT_OF_MEMORY:
                 raise
         else:
             self._divisor = divisor

@@ -108,6 +108,7 @@ class Backend:
     def _query(self, message: messages.Query) -> None:
         self._close_portal("")
         self._statements.pop("", None)
+        self._state.resume()
         statements = _statements(message.sql)
         if len(statements) != 1 or not selects_literals(statements[0]):
             self.repeats = False
@@ -146,6 +147,7 @@ class Backend:
 
     def _parse(self, message: messages.Parse) -> None:
         self.repeats = False
+        self._state.resume()
         if not message.name:
             self._statements.pop("", None)
         elif message.name in self._statements:

@@ -95,6 +95,11 @@ class ClientState:
         """Have the client know something, beside the answer to its statement."""
         self.session.context.notices.append(notice)
 
+    def resume(self) -> None:
+        """As `Session.resume`, before a statement is prepared. Raises errors.Error."""
+        if self._session is not None:
+            self._session.resume()
+
     def take_notices(self) -> list[Notice]:
         """What the client is still to be told, of that what it wants to know."""
         taken = [] if self._session is None else self._session.take_notices()

@@ -8,6 +8,7 @@ Leaves to others: the statement (`statement.py`), and the feeds (`captured.py`, 
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -23,6 +24,7 @@ from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...results.row_source import BATCH_ROWS
 from ...sql.subscribe import GOES_ON, LEADING, RowKind, written
 from ...storage import duck, interruption
+from ...storage.error_monitor import OUT_OF_MEMORY
 from ...storage.returning import texts
 from ...types import Column, Row
 from . import copies, netting, positions
@@ -38,9 +40,6 @@ _ASK_S = 10.0
 """How often one that reads a copy asks again for its tables to be captured."""
 LEAST_MEMORY_BYTES = 256 << 20
 """Of a copy. It has more if that is less than its share of what the database has."""
-
-_OUT_OF_MEMORY = "53200"
-_MEMORY = "SELECT system.main.parse_formatted_bytes(system.main.current_setting('memory_limit'))"
 
 
 class Subscription:
@@ -71,8 +70,7 @@ class Subscription:
         self._woken = threading.Event()
         self._is_closed = False
         self._ready: list[Row] = []
-        with subscriber.gateway.asking(about_rows=False) as connection:
-            self._most_memory_bytes: int = duck.rows(connection, _MEMORY)[0][0]
+        self._most_memory_bytes = subscriber.gateway.transactions.memory.limit_bytes or sys.maxsize
         self._memory_bytes = max(self._most_memory_bytes // copies.MOST, LEAST_MEMORY_BYTES)
         self._feed = self._open(beginning)
         self._tables = self._feed.tables
@@ -159,7 +157,7 @@ class Subscription:
 
     def _takes_more_after(self, error: Error) -> bool:
         """Give the next copy more memory, if that may help and there is more."""
-        if error.sqlstate != _OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
+        if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
             return False
         self._memory_bytes = self._most_memory_bytes
         return True

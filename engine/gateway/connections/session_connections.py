@@ -15,7 +15,7 @@ from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...access.closed_files import closed
-from ...errors import Error, Notice
+from ...errors import Error, Notice, ProgrammingError
 from ...storage import duck, settings, shard
 from ...storage.returning import WantsExact
 from ...transactions.transactions import Transactions
@@ -78,8 +78,22 @@ class SessionConnections:
         self.prefers_reference = False
         """Whether tables that are made without a word about sharding are reference tables."""
 
+    def reconnect(self, instance: duck.Connection) -> None:
+        """Replace the connections that a restart has closed, and keep their settings. Raises errors.Error."""
+        self.instance = instance
+        self._shards.clear()
+        self._watched.clear()
+        self.on_interrupt.clear()
+        self.snapshots.release("ROLLBACK")
+        self.gateway = self._new_gateway()
+        for key, (sql, parameters) in list(self._settings.items()):
+            try:
+                duck.execute(self.gateway, sql, parameters)
+            except ProgrammingError:  # It names an extension or a temporary object, which is lost.
+                del self._settings[key]
+
     def _new_gateway(self) -> duck.Connection:
-        connection = self.instance.cursor()
+        connection = duck.cursor(self.instance)
         self._set_path(connection, SEARCH_PATH)
         return connection
 
@@ -116,7 +130,7 @@ class SessionConnections:
         self.transactions.shared.show([number])
         connection = self._shards.get(number)
         if connection is None:
-            connection = self.instance.cursor()
+            connection = duck.cursor(self.instance)
             for sql, parameters in self._settings.values():
                 duck.execute(connection, sql, parameters)
             self._set_path(connection, shard.search_path(number))
@@ -146,7 +160,7 @@ class SessionConnections:
     def _new(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
         if number is not None:
             self.transactions.shared.show([number])
-        connection = self.instance.cursor()
+        connection = duck.cursor(self.instance)
         for sql, parameters in list(self._settings.values()):
             duck.execute(connection, sql, parameters)
         path = "memory.main" if number is None else shard.search_path(number)

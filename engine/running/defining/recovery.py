@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 
 from ...catalog.model import Table, TableState
-from ...errors import Error
+from ...errors import Error, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.showing import shown_tables
@@ -27,15 +28,18 @@ from .transactional.undoing import CatalogUndo
 log = logging.getLogger("duckraft.recovery")
 
 
-def recover(gateway: Gateway, directory: DataDirectory) -> None:
-    """Attach the shards, finish what a crash interrupted, and show tables and definitions. Raises errors.Error."""
+def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool = True) -> None:
+    """Attach the shards, finish what a crash interrupted, and show tables and definitions. Raises errors.Error.
+
+    loads_prepared: False for a restart of DuckDB, through which prepared transactions keep their locks.
+    """
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)
     settle_tables(gateway)
     show_all(gateway, lambda: redo(gateway))
     if dropped:
         drop_everywhere(gateway, dropped)
-    if gateway.catalog.prepares and gateway.catalog.standby is None:
+    if loads_prepared and gateway.catalog.prepares and gateway.catalog.standby is None:
         gateway.transactions.prepared.load(gateway.instance)
     settle_definitions(gateway)
 
@@ -68,10 +72,13 @@ def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:
     gateway.views.await_definitions(known for known in catalog.definitions if known.kind in ("TYPE", "MACRO"))
 
 
-def show_all(gateway: Gateway, finish: Callable[[], None] = lambda: None) -> None:
+def show_all(
+    gateway: Gateway, finish: Callable[[], None] = lambda: None, *, is_changing: bool = False
+) -> None:
     """Show sequences, tables, and what reads them, once the shards are up to date. Raises errors.Error.
 
-    finish: does what is still to be done on the shards.
+    finish: does what is still to be done on the shards. is_changing: they may have DDL that the catalog lacks, so
+    tables that do not match it are left out.
     """
     if gateway.catalog.standby is None:
         gateway.sequences.restore()
@@ -81,7 +88,12 @@ def show_all(gateway: Gateway, finish: Callable[[], None] = lambda: None) -> Non
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
     gateway.views.show_over_groups(gateway.catalog.grouped.values())
-    gateway.views.show_all(shown_tables(gateway.catalog))
+    if is_changing:
+        for table in shown_tables(gateway.catalog):
+            with suppress(ProgrammingError):
+                gateway.views.show(table)
+    else:
+        gateway.views.show_all(shown_tables(gateway.catalog))
     gateway.views.await_definitions(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
 
 

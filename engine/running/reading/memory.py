@@ -11,13 +11,12 @@ Leaves to others: how much DuckDB expects to keep (`appetite.py`).
 
 from __future__ import annotations
 
-import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import Error, OperationalError, ProgrammingError
+from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.connections.reach import reached
 from ...participants.markers import reads_moved_rows
 from ...planner.spreading import bytes_read
@@ -27,6 +26,7 @@ from ...sql.fingerprint import fingerprint, number_parameters
 from ...sql.parameters import parameters_in
 from ...sql.sequences import draws
 from ...storage import duck
+from ...storage.error_monitor import OUT_OF_MEMORY
 from ...types import Parameters, quote_identifier
 
 if TYPE_CHECKING:
@@ -37,30 +37,21 @@ if TYPE_CHECKING:
     from ...results.result import Result
     from ..context import Context
 
-_OUT_OF_MEMORY = "53200"
 _FITTING = 8
 """What is read so many times fits with all that DuckDB keeps beside each row."""
 _UNDERRATED = 5
 """DuckDB expects a condition to leave a fifth of the rows. It may leave all."""
 _SHAPES = 1024
-_LIMIT = "SELECT TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit')))"
 _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 
 _FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
 """The rows of such a CTE stream. DuckDB pushes them straight into what reads them, branch by branch, unless there is an
 operator for which it cannot: then they pass a bounded buffer. A cross product is one, and lets conditions through."""
 
-_limits: weakref.WeakKeyDictionary[duck.Connection, tuple[int, int | None]] = weakref.WeakKeyDictionary()
-"""By the instance of DuckDB, the version of its settings and `memory_limit` by these. Asking takes a millisecond."""
-
 
 def limit_bytes(connections: SessionConnections) -> int | None:
     """The `memory_limit` of a session's database; None if it has none. Raises errors.Error."""
-    version, known = connections.settings_version(), _limits.get(connections.instance)
-    if known is None or known[0] != version:
-        with closing(connections.instance.cursor()) as connection:
-            known = _limits[connections.instance] = version, duck.rows(connection, _LIMIT)[0][0]
-    return known[1]
+    return connections.transactions.shared.memory.limit_bytes
 
 
 def run_in_room(
@@ -86,8 +77,10 @@ def run_in_room(
     if not gateway.shared(_Room).is_short(connections, sql, parameters, read, is_final=is_final):
         try:
             return run_plan()
+        except QueryCanceledError:
+            raise
         except OperationalError as error:
-            if error.sqlstate != _OUT_OF_MEMORY or is_final or not _sharded_tables(gateway, sql):
+            if error.sqlstate != OUT_OF_MEMORY or is_final or not _sharded_tables(gateway, sql):
                 raise
     return _run_funnelled(context, sql, parameters)
 

@@ -1,0 +1,56 @@
+"""What follows when a statement runs out of memory.
+
+DuckDB fails whichever statement allocates next once its pool is full, which need not be the one that has filled it. An
+autocommit statement is therefore retried for a short time while other statements are running.
+"""
+
+from __future__ import annotations
+
+import time
+
+from ..errors import Error, QueryCanceledError
+from ..sql.classify import StatementKind
+from ..sql.statement import Statement
+from ..storage import interruption
+from ..storage.error_monitor import OUT_OF_MEMORY
+from ..storage.rows import HANDED_IN
+from .context import Context
+
+RETRY_S = 5.0
+"""No attempt begins later than this after the first."""
+_LEAST_PAUSE_S, _PAUSE_SHARE = 0.01, 0.1
+_REPEATABLE = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+    }
+)
+
+
+def may_retry(context: Context, statement: Statement, error: Error) -> bool:
+    """Whether a client's statement should run again after an error. If so, it has paused. Raises errors.Error."""
+    if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
+        return False
+    gateway, running = context.gateway, interruption.current()
+    gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
+    if running is None or running.was_decided or not error.is_undone or not is_repeatable(context, statement):
+        return False
+    elapsed_s = time.monotonic() - running.began_s
+    if elapsed_s > RETRY_S or not any(
+        one is not running and one.is_executing for one in gateway.sessions.statements()
+    ):
+        return False
+    time.sleep(_LEAST_PAUSE_S + elapsed_s * _PAUSE_SHARE)
+    running.check()
+    return True
+
+
+def is_repeatable(context: Context, statement: Statement) -> bool:
+    """Whether a statement that failed without effect can run again: a query or DML in autocommit, with no stream."""
+    reads_once = HANDED_IN in statement.written or bool(context.borrowed) or statement.names_files
+    return (
+        statement.kind in _REPEATABLE and not reads_once and context.connections.transactions.current is None
+    )

@@ -1,0 +1,163 @@
+"""The translation of DuckDB's exceptions into errors with an SQLSTATE, DuckDB's own message and the position.
+
+Every translated error is reported to `error_monitor.py`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+
+import _duckdb
+
+from .. import errors
+from ..lazy import regex
+from . import interruption
+from .error_monitor import OUT_OF_MEMORY, error_monitor
+
+_BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
+    (_duckdb.ParserException, errors.ProgrammingError, "42601"),
+    (_duckdb.SyntaxException, errors.ProgrammingError, "42601"),
+    (_duckdb.CatalogException, errors.ProgrammingError, "42704"),
+    (_duckdb.BinderException, errors.ProgrammingError, "42000"),
+    (_duckdb.ConversionException, errors.DataError, "22P02"),
+    (_duckdb.OutOfRangeException, errors.DataError, "22003"),
+    (_duckdb.TypeMismatchException, errors.DataError, "42804"),
+    (_duckdb.ConstraintException, errors.IntegrityError, "23000"),
+    (_duckdb.InterruptException, errors.QueryCanceledError, "57014"),
+    (_duckdb.TransactionException, errors.OperationalError, "40001"),
+    (_duckdb.OutOfMemoryException, errors.OperationalError, "53200"),
+    (_duckdb.PermissionException, errors.OperationalError, "42501"),
+    (_duckdb.IOException, errors.OperationalError, "58030"),
+    (_duckdb.DependencyException, errors.ProgrammingError, "2BP01"),
+    (_duckdb.NotImplementedException, errors.NotSupportedError, "0A000"),
+    (_duckdb.InvalidInputException, errors.ProgrammingError, "22023"),
+    (_duckdb.InvalidTypeException, errors.ProgrammingError, "42804"),
+    (_duckdb.SequenceException, errors.DataError, "2200H"),
+    (_duckdb.FatalException, errors.InternalError, "XX000"),
+    (_duckdb.InternalException, errors.InternalError, "XX000"),
+)
+
+_OWN_NAME_SUGGESTED = regex(r'\nDid you mean "duckraft_[^\n]*')
+_INVALIDATED = "has been invalidated"
+_FAILED_COMMIT = "Failed to commit"
+_LACKS_MEMORY = regex(r"(?:failed to|could not) (?:pin|allocate) (?:block|data) of size|Out of Memory Error")
+_HINTS = {
+    "53100": "Free some space on this disk and try again.",
+    OUT_OF_MEMORY: "Run fewer large queries at the same time, or increase memory_limit.",
+}
+
+_BY_MESSAGE: tuple[tuple[str, str], ...] = (
+    ("53100", r"^failed to offload data block|No space left on device|Disk quota exceeded"),
+    ("58030", _INVALIDATED),
+    ("42P01", r'^(?:Table|View) with name .* does not exist|^Referenced table "|^Catalog "'),
+    (
+        "42P07",
+        r"^(?:Table|View|Index|Sequence) with name .* already exists|^Could not rename .* already exists",
+    ),
+    ("42723", r"^(?:Macro|Scalar|Table|Aggregate).* Function with name .* already exists"),
+    ("42P06", r"^Schema with name .* already exists"),
+    ("42701", r"^Column with name .* already exists"),
+    ("42710", r"^.* with name .* already exists"),
+    ("3F000", r"^Schema with name .* does not exist|schema .* does not exist"),
+    (
+        "42883",
+        r"Function with name .* does not exist|^No function matches|^Could not choose a best candidate",
+    ),
+    ("42702", r'^Ambiguous reference to column name|^column reference ".*" is ambiguous'),
+    ("42703", r'^Referenced (?:update )?column "?|does not have a column (?:named|with name)'),
+    ("42703", r'^Column ".*" (?:does not exist|referenced)'),
+    ("42601", r"^table .* has \d+ columns but"),
+    ("42803", r"must appear in the GROUP BY clause|^aggregate function"),
+    ("42803", r"^(?:WHERE|GROUP BY) clause cannot contain"),
+    ("42P20", r"window functions? (?:are not allowed|calls cannot)"),
+    ("22008", r"^(?:date|timestamp|time) field value out of range"),
+    ("22003", r"out of range|bignum too large|^Could not cast value .* to DECIMAL"),
+    ("22003", r"""^Could not convert string ['"] *[+-]?\d+\.?\d* *['"] to (?:U?INT\d+|DECIMAL)"""),
+    ("42704", r'^unrecognized configuration parameter "'),
+    ("22012", r"division by zero"),
+    ("22007", r"^(?:date|timestamp|time) field value|invalid (?:date|timestamp) field"),
+    ("23502", r"^NOT NULL constraint failed"),
+    ("23505", r"duplicate key|^Data contains duplicates on indexed column|^PRIMARY KEY or UNIQUE constraint"),
+    ("23505", r"violates (?:primary key|unique) constraint"),
+    ("23514", r"^CHECK constraint failed"),
+    ("23503", r"foreign key constraint"),
+    ("25P02", r"transaction is aborted"),
+    ("25001", r"cannot start a transaction within a transaction"),
+    ("25P01", r"no transaction is active"),
+)
+_SQLSTATES = tuple((state, regex(pattern, re.IGNORECASE)) for state, pattern in _BY_MESSAGE)
+
+_LEADING_KIND = regex(r"^([A-Z][A-Za-z ]+) Error: ")
+
+
+def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
+    """Our error for one of DuckDB's: same message, with SQLSTATE, position in `sql` (if given) and retryable."""
+    return translated(type(error), str(error), sql)
+
+
+def translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
+    """Translate an exception of which only the class and the text are known."""
+    error = _classified(duck_class, text, sql)
+    # A commit that cannot be reverted invalidates the instance, but reports only its own error.
+    may_be_fatal = (
+        error.sqlstate == "XX000" or _INVALIDATED in error.message or _FAILED_COMMIT in error.message
+    )
+    error_monitor.note(error, may_be_fatal=may_be_fatal)
+    return error
+
+
+def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
+    if issubclass(duck_class, _duckdb.InterruptException) and (why := interruption.notice()) is not None:
+        return why
+    message, byte_offset = _message_and_offset(text)
+    message = _OWN_NAME_SUGGESTED.sub("", message)
+    position = None
+    if byte_offset is not None and sql:
+        position = len(sql.encode()[:byte_offset].decode(errors="ignore")) + 1
+    kind: type[errors.Error] = errors.DatabaseError
+    sqlstate = "XX000"
+    for known_class, our_class, state in _BY_CLASS:
+        if issubclass(duck_class, known_class):
+            kind, sqlstate = our_class, state
+            break
+    if kind is not errors.InternalError and sqlstate != "42601":
+        for state, pattern in _SQLSTATES:
+            if pattern.search(message):
+                sqlstate = state
+                break
+    if message.startswith((_FAILED_COMMIT, "Checkpoint failed")) and _LACKS_MEMORY.search(message):
+        sqlstate = OUT_OF_MEMORY
+    if sqlstate == OUT_OF_MEMORY:
+        message = message.partition("\n\nPossible solutions:")[0]  # They name settings that do not help here.
+    hint = _HINTS.get(sqlstate)
+    return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
+
+
+def is_invalidated(exception: _duckdb.Error) -> bool:
+    """Whether an exception says that DuckDB refuses all further use of a database or of its instance."""
+    return _INVALIDATED in str(exception)
+
+
+def mentions_memory(error: errors.Error) -> bool:
+    """Whether an error is a lack of memory, or reports one as its origin."""
+    return error.sqlstate == OUT_OF_MEMORY or _LACKS_MEMORY.search(error.message) is not None
+
+
+def class_named_in(text: str) -> type[_duckdb.Error]:
+    """The class of the exception whose kind DuckDB's text names, such as `Out of Range Error: …`."""
+    name = text.partition(" Error: ")[0].replace(" ", "").lower() + "exception"
+    return next((known for known, _, _ in _BY_CLASS if known.__name__.lower() == name), _duckdb.Error)
+
+
+def _message_and_offset(text: str) -> tuple[str, int | None]:
+    """The message for a person, and the offset in UTF-8 bytes, out of what DuckDB gave (see `errors_as_json`)."""
+    text = _LEADING_KIND.sub("", text, count=1)
+    if not text.startswith("{"):
+        return text.strip(), None
+    try:
+        fields = json.loads(text)
+    except ValueError:
+        return text, None
+    position = fields.get("position")
+    return str(fields.get("exception_message", text)).strip(), int(position) if position is not None else None

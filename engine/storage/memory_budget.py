@@ -1,0 +1,343 @@
+"""The memory budget of a DuckDB instance: `memory_limit`, and a reserve beyond it for work that must not fail.
+
+DuckDB has one pool for everything, and whoever allocates while it is full gets the error. A commit, flush, replay or
+checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can take that room
+too, so a watchdog keeps half of it free by canceling the largest one. If no query is the cause, it raises the limit
+further and logs a warning. The limit is lowered again when the last reservation ends.
+
+DuckDB cannot evict the blocks of an index that it has loaded. Indexes beyond half of the limit are therefore not
+charged to it, so that queries still run, and `check_load` stops their growth.
+
+The budget makes a lack of memory unlikely, not impossible: `transactions/supervisor.py` handles what remains.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+import weakref
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, TypeVar
+
+from ..errors import Error, OperationalError, QueryCanceledError
+from ..lazy import dataclass, logger
+from ..threads import start_thread
+from ..types import quote_string
+from . import duck
+from .error_monitor import OUT_OF_MEMORY, error_monitor
+from .interruption import Running, watchdog
+
+log = logger("duckraft.memory")
+
+_T = TypeVar("_T")
+
+SHORT_RESERVE_BYTES, LONG_RESERVE_BYTES = 64 << 20, 256 << 20
+"""The least reserve for a commit or flush, and for a checkpoint or any work that lasts longer than `_LONG_S`."""
+_RESERVE_SHARE = 8
+"""A large limit has a reserve of this fraction. With DuckDB's default limit, both together are 90 % of the RAM."""
+_LONG_S = 0.03
+_POLL_S = 0.01
+_FRESH_S = 0.05
+"""A measurement takes 0.5 ms, so short reservations share one for this long."""
+_PRESSURE_S = 30.0
+"""After a statement has run out of memory, the pool may be full at any instant for this long, whatever was measured."""
+_CANCEL_PAUSE_S = 0.03
+_WARN_PAUSE_S = 60.0
+_ATTEMPTS = 6
+_SAMPLES = 1000
+_ENTRY_BYTES = 16
+"""About what an index needs for each row: 9 bytes for consecutive integers, and 46 for random UUIDs."""
+_LARGE_INDEX_SHARE = 16
+
+_CACHE_TAGS = frozenset({"BASE_TABLE", "EXTERNAL_FILE_CACHE", "METADATA", "OBJECT_CACHE", "OVERFLOW_STRINGS"})
+_DATA_TAGS = frozenset({"ART_INDEX", "IN_MEMORY_TABLE", "TRANSACTION"})
+_USAGE = "SELECT tag, memory_usage_bytes FROM system.main.duckdb_memory()"
+_LIMIT = """SELECT coalesce(TRY(system.main.parse_formatted_bytes(?::VARCHAR)),
+    TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit'))))"""
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """One measurement of the pool. working: all but caches. unspillable: the part of `query` that cannot go to disk."""
+
+    at_s: float = -math.inf
+    working_bytes: int = 0
+    query_bytes: int = 0
+    unspillable_bytes: int = 0
+    index_bytes: int = 0
+
+
+class MemoryBudget:
+    """The budget is safe for threads, and does nothing until `attach`. statements: returns those that are running."""
+
+    def __init__(self, statements: Callable[[], Iterable[Running]] = tuple) -> None:
+        self.setting: str | None = None
+        """The limit as the user wrote it; None for DuckDB's default."""
+        self._statements = statements
+        self._instance: duck.Connection | None = None
+        self._connection: duck.Connection | None = None
+        self._lock = threading.RLock()
+        self._limit: tuple[int | None] | None = None
+        """The limit in bytes, once it was read."""
+        self._raised_bytes: int | None = None
+        """DuckDB's limit while it is higher than the user's."""
+        self._reservations: dict[object, tuple[float, int]] = {}
+        """For each, from when it counts as long, and how often its work has run out of memory."""
+        self._samples = deque([Usage()], _SAMPLES)
+        self._is_watched = False
+        self._canceled_at_s = self._warned_at_s = -math.inf
+
+    def attach(self, instance: duck.Connection | None, setting: str | None = None) -> None:
+        """Manage an instance that was opened with this limit, or for None no instance."""
+        with self._lock:
+            if self._connection is not None:
+                self._connection.close()
+            self._instance, self._connection, self.setting = instance, None, setting
+            self._limit = self._raised_bytes = None
+            self._samples.append(Usage())
+        if instance is not None:  # It makes views and sequences follow DDL that is already committed.
+            budget = weakref.proxy(self)
+            duck.insist_on(instance, lambda work: budget.insist(work))
+
+    @property
+    def limit_bytes(self) -> int | None:
+        """The user's limit; None if there is none. Raises errors.Error."""
+        if (known := self._limit) is None:
+            with self._lock:
+                if self._instance is None:
+                    return None
+                known = self._limit = self._limit or (self._rows(_LIMIT, [self.setting])[0][0],)
+        return known[0]
+
+    def set_limit(self, setting: str | None) -> None:
+        """Change the user's limit, or for None restore DuckDB's default. Raises errors.Error."""
+        with self._lock:
+            self._rows(_set_sql(setting))
+            self.setting, self._limit, self._raised_bytes = setting, None, None
+            self.adjust()
+
+    @contextmanager
+    def reserve(self, *, is_long: bool = False, failures: int = 0) -> Iterator[None]:
+        """Keep memory free for the block. failures: doubles the reserve so many times. This never raises."""
+        token, now_s = object(), time.monotonic()
+        try:
+            with self._lock:
+                self._reservations[token] = (now_s if is_long or failures else now_s + _LONG_S, failures)
+                if self._instance is not None:
+                    self._adjust(_FRESH_S)
+                    if len(self._reservations) == 1:
+                        with suppress(OperationalError):
+                            watchdog.watch(self, now_s + (_POLL_S if is_long else _LONG_S))
+            yield
+        finally:
+            with self._lock:
+                self._reservations.pop(token, None)
+                if not self._reservations:
+                    watchdog.forget(self)
+                    if self._raised_bytes is not None and not self._adjust(_POLL_S):
+                        self.expire()
+
+    def insist(self, work: Callable[[], _T]) -> _T:
+        """Run repeatable work in a reserve that grows whenever it runs out of memory. Raises errors.Error."""
+        failures = 0
+        while True:
+            try:
+                with self.reserve(failures=failures):
+                    return work()
+            except OperationalError as error:
+                failures += 1
+                is_canceled = isinstance(error, QueryCanceledError)
+                if error.sqlstate != OUT_OF_MEMORY or is_canceled or failures == _ATTEMPTS:
+                    raise
+
+    def adjust(self) -> None:
+        """Bring DuckDB's limit up to date now, as after a statement that may have left indexes in memory."""
+        with self._lock:
+            if not self._adjust(0.0):
+                self.expire()
+
+    @property
+    def has_outgrown_indexes(self) -> bool:
+        """Whether indexes took more than the limit when they were last measured."""
+        limit = self._limit and self._limit[0]
+        return bool(limit and self._samples[-1].index_bytes > limit)
+
+    def check_load(self, table: str, rows: Callable[[], int]) -> None:
+        """Raise OperationalError (53200) if a table's index must not grow. rows: counts the rows that it indexes."""
+        limit = self.limit_bytes
+        with self._lock, suppress(Error):
+            self._measure(_FRESH_S)
+        index_bytes = self._samples[-1].index_bytes
+        if limit is not None and index_bytes > limit and rows() * _ENTRY_BYTES > limit // _LARGE_INDEX_SHARE:
+            raise OperationalError(
+                f'out of memory: cannot load more rows into table "{table}" because indexes have outgrown '
+                "memory_limit",
+                sqlstate=OUT_OF_MEMORY,
+                detail=f"Indexes take {_shown(index_bytes)} of memory, and the limit is {_shown(limit)}.",
+                hint="Increase memory_limit, or drop an index or key. The table can still be read, truncated "
+                "and dropped.",
+            )
+
+    def expire(self) -> None:
+        """Start the watchdog's thread, because a reservation is lasting or the limit could not be lowered."""
+        if (
+            not self._is_watched
+        ):  # The shared watchdog must not wait for the lock. A second thread does no harm.
+            self._is_watched = True
+            try:
+                start_thread(self._watch, name="duckraft-memory")
+            except OperationalError:
+                self._is_watched = False
+
+    def _watch(self) -> None:
+        while True:
+            with self._lock:
+                if self._adjust(_POLL_S / 2) and not self._reservations:
+                    self._is_watched = False
+                    return
+            time.sleep(_POLL_S)
+
+    def _adjust(self, age_s: float) -> bool:
+        """Set DuckDB's limit for the present reservations. Returns False if this has to be repeated soon."""
+        try:
+            if (limit := self.limit_bytes) is None:
+                return True
+            return self._reserve_room(limit, age_s) if self._reservations else self._restore(limit, age_s)
+        except Error as error:  # Even SET needs 2 kB. Any other error is the supervisor's concern.
+            return error.sqlstate != OUT_OF_MEMORY or not any(self._statements())
+
+    def _reserve_room(self, limit: int, age_s: float) -> bool:
+        now_s = time.monotonic()
+        is_long = any(long_at_s <= now_s for long_at_s, _ in self._reservations.values())
+        failures = max(count for _, count in self._reservations.values())
+        least = LONG_RESERVE_BYTES if is_long else SHORT_RESERVE_BYTES
+        reserve = max(least, limit // _RESERVE_SHARE) << failures
+        if failures or now_s - error_monitor.out_of_memory_at_s < _PRESSURE_S:
+            self._raise_to(limit + reserve)  # First: measuring needs memory, too.
+        usage = self._measure(age_s)
+        base = _base(limit, usage)
+        if self._raised_bytes is None and usage.working_bytes + reserve <= limit:
+            return True
+        self._raise_to(base + reserve)
+        if usage.unspillable_bytes <= base and (
+            usage.working_bytes <= base + reserve // 2
+            or not is_long
+            or self._can_evict_to(base + reserve // 2)
+        ):
+            return True
+        self._raise_to(usage.working_bytes + reserve)
+        if usage.query_bytes <= limit // 2 or not self._cancel_largest():
+            self._warn(limit, "a commit, checkpoint or WAL replay needs more")
+        return True
+
+    def _restore(self, limit: int, age_s: float) -> bool:
+        base = _base(limit, usage := self._measure(age_s))
+        wanted = None if base == limit else base
+        if wanted is not None:
+            self._warn(limit, f"indexes take {_shown(usage.index_bytes)}, and cannot be evicted")
+        if wanted == self._raised_bytes:
+            return True
+        try:
+            self._rows(_set_sql(self.setting if wanted is None else f"{wanted} bytes"))
+        except OperationalError as error:
+            if error.sqlstate != OUT_OF_MEMORY:
+                raise
+            if _base(limit, usage := self._measure(0.0)) > base:
+                return False
+            if usage.query_bytes > limit // 2 and self._cancel_largest():
+                return False
+            self._warn(limit, "open transactions and results hold more")
+        else:
+            self._raised_bytes = wanted
+        return True
+
+    def _raise_to(self, size_bytes: int) -> None:
+        if size_bytes > (self._raised_bytes or 0):
+            self._rows(_set_sql(f"{size_bytes} bytes"))
+            self._raised_bytes = size_bytes
+
+    def _can_evict_to(self, size_bytes: int) -> bool:
+        """Whether DuckDB can spill enough. Only a lower limit makes it try, so that is set for an instant."""
+        try:
+            self._rows(f"{_set_sql(f'{size_bytes} bytes')}; {_set_sql(f'{self._raised_bytes} bytes')}")
+        except OperationalError:
+            self._rows(_set_sql(f"{self._raised_bytes} bytes"))
+            return False
+        return True
+
+    def _measure(self, age_s: float) -> Usage:
+        now_s = time.monotonic()
+        if now_s - self._samples[-1].at_s >= age_s and self._instance is not None:
+            tags: dict[str, int] = dict(self._rows(_USAGE))
+            working = {tag: size for tag, size in tags.items() if tag not in _CACHE_TAGS}
+            query_bytes = sum(size for tag, size in working.items() if tag not in _DATA_TAGS)
+            self._samples.append(
+                Usage(now_s, sum(working.values()), query_bytes, tags["ALLOCATOR"], tags["ART_INDEX"])
+            )
+        return self._samples[-1]
+
+    def _cancel_largest(self) -> bool:
+        """Cancel the statement that seems to hold the most. Returns whether any is about to release its memory."""
+        statements = [one for one in self._statements() if one.is_executing]
+        is_pending = any(one.error is not None for one in statements)
+        if is_pending and time.monotonic() - self._canceled_at_s < _CANCEL_PAUSE_S:
+            return True
+        victim = largest([one for one in statements if one.error is None], self._samples)
+        if victim is not None:
+            self._canceled_at_s = time.monotonic()
+            victim.stop(
+                QueryCanceledError(
+                    "out of memory: the statement was canceled to keep room for commits",
+                    sqlstate=OUT_OF_MEMORY,
+                    hint="Run fewer large queries at the same time, or increase memory_limit.",
+                )
+            )
+        return bool(statements)
+
+    def _warn(self, limit: int, reason: str) -> None:
+        if time.monotonic() - self._warned_at_s >= _WARN_PAUSE_S:
+            self._warned_at_s = time.monotonic()
+            log.warning("exceeding memory_limit (%s): %s", _shown(limit), reason)
+
+    def _rows(self, sql: str, parameters: Sequence[str | None] = ()) -> list[Any]:
+        if self._instance is None:
+            return []
+        connection = self._connection = self._connection or duck.cursor(self._instance)
+        return duck.guarded(lambda: connection.execute(sql, parameters or None).fetchall())
+
+
+def largest(statements: Sequence[Running], samples: Sequence[Usage]) -> Running | None:
+    """Guess which statement holds the most memory, since DuckDB counts only the total.
+
+    A statement cannot hold more than the total has grown by since it began. Of those for which that is much, the
+    youngest is chosen: the older ones were already running before the growth.
+    """
+
+    def growth(statement: Running) -> int:
+        sizes = [sample.query_bytes for sample in samples if sample.at_s >= statement.began_s]
+        return sizes[-1] - min(sizes) if sizes else 0
+
+    growths = {statement: growth(statement) for statement in statements}
+    if not (most := max(growths.values(), default=0)):
+        return min(statements, key=lambda one: one.began_s, default=None)
+    return max((one for one in statements if 2 * growths[one] >= most), key=lambda one: one.began_s)
+
+
+def _base(limit: int, usage: Usage) -> int:
+    """The limit that leaves statements half of the user's, whatever indexes take."""
+    return max(limit, usage.index_bytes + limit // 2)
+
+
+def _set_sql(setting: str | None) -> str:
+    return (
+        "RESET GLOBAL memory_limit"
+        if setting is None
+        else f"SET GLOBAL memory_limit = {quote_string(setting)}"
+    )
+
+
+def _shown(size_bytes: int) -> str:
+    return f"{size_bytes / 1e6:,.0f} MB"
