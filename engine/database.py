@@ -149,7 +149,8 @@ class Database:
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
-            session = Session(self, f"s{next(self._numbers)}", client)
+            name = f"s{next(self._numbers)}"
+            session = self.gateway.transactions.memory.run_small(partial(Session, self, name, client))
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session

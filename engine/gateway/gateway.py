@@ -81,8 +81,6 @@ class Gateway:
     ) -> None:
         stays_here(self)
         self.directory = directory
-        self.instance_in_any_state = instance
-        """For the restart and for closing. All others use `instance`."""
         self.versions = ShardVersions()
         self.sessions = Sessions()
         self.server: ServerControl | None = None
@@ -96,7 +94,6 @@ class Gateway:
         self.groups: Groups | None = None
         """Where shards are that this process does not have."""
         memory = MemoryBudget(self.sessions.statements)
-        memory.attach(instance, duck.options_of(instance)[1])
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
@@ -148,7 +145,7 @@ class Gateway:
         """Once it was given a size."""
         self.global_settings: dict[str, str] = {}
         """The DuckDB settings that were set for the whole instance, in that order. A restart sets them again."""
-        self.on_new_instance: list[Callable[[], None]] = []
+        self.restart_hooks: list[Callable[[], None]] = []
         """A restart calls these to create again what other modules keep in DuckDB."""
         self.scratch = Scratch.open(directory)
         self._use(instance)
@@ -161,6 +158,9 @@ class Gateway:
         return self.instance_in_any_state
 
     def _use(self, instance: duck.Connection) -> None:
+        self.instance_in_any_state = instance
+        """For the restart and for closing. All others use `instance`."""
+        self.transactions.memory.attach(instance, duck.options_of(instance)[1])
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
         self.transactions.indexes_written = self.expression_indexes.written
         self.shard_files = ShardFiles(self.directory, instance, self.transactions, self.catalogs)
@@ -169,10 +169,8 @@ class Gateway:
 
     def replace_instance(self) -> None:
         """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
-        memory, (threads, _) = self.transactions.memory, duck.options_of(self.instance_in_any_state)
-        instance = self.instance_in_any_state = open_instance(threads, memory.setting)
-        memory.attach(instance, memory.setting)
-        self._use(instance)
+        threads, _ = duck.options_of(self.instance_in_any_state)
+        self._use(instance := open_instance(threads, self.transactions.memory.setting))
         for name, value in self.global_settings.items():
             try:
                 duck.execute(instance, f"SET GLOBAL {quote_identifier(name)} = {quote_string(value)}")

@@ -16,9 +16,9 @@ from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.rows import HANDED_IN
 from .context import Context
 
-RETRY_S = 5.0
-"""No attempt begins later than this after the first."""
-_LEAST_PAUSE_S, _PAUSE_SHARE = 0.01, 0.1
+RETRY_S, RETRY_CPU_S = 30.0, 0.5
+"""No attempt begins after so much time, or CPU time: a statement that has worked for longer may well be the cause."""
+_PAUSE_S = 0.05
 _REPEATABLE = frozenset(
     {
         StatementKind.QUERY,
@@ -38,12 +38,10 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
     gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
     if running is None or running.was_decided or not error.is_undone or not is_repeatable(context, statement):
         return False
-    elapsed_s = time.monotonic() - running.began_s
-    if elapsed_s > RETRY_S or not any(
-        one is not running and one.is_executing for one in gateway.sessions.statements()
-    ):
+    has_rivals = any(one is not running and one.is_executing for one in gateway.sessions.statements())
+    if not has_rivals or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False
-    time.sleep(_LEAST_PAUSE_S + elapsed_s * _PAUSE_SHARE)
+    time.sleep(_PAUSE_S)
     running.check()
     return True
 

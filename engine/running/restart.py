@@ -39,7 +39,7 @@ def restart(gateway: Gateway, recover: Callable[[], None]) -> None:
         gateway.replace_instance()
         with transactions.memory.reserve():
             recover()
-            for hook in gateway.on_new_instance:
+            for hook in gateway.restart_hooks:
                 hook()
 
 

@@ -58,7 +58,7 @@ class Guarded(Protocol):
     catalogs: Catalogs
     cluster: Cluster | None
     directory: DataDirectory | None
-    on_new_instance: list[Callable[[], None]]
+    restart_hooks: list[Callable[[], None]]
     sessions: Sessions
 
     @property
@@ -250,7 +250,7 @@ class AccessControl:
             if self._keeps_out:
                 return
             self._close_files()
-            self._gateway.on_new_instance.append(self._close_files)
+            self._gateway.restart_hooks.append(self._close_files)
             self._keeps_out = True
 
     def _close_files(self) -> None:

@@ -31,6 +31,13 @@ _LINGER_S = 1.0
 _current: ContextVar[Running | None] = ContextVar("duckraft_running", default=None)
 
 
+def _cpu_clock() -> int:
+    """Return the CPU clock of this thread, or the wall clock where another thread could not read that."""
+    if hasattr(time, "pthread_getcpuclockid"):
+        return time.pthread_getcpuclockid(threading.get_ident())
+    return time.CLOCK_MONOTONIC
+
+
 class _State(Enum):
     STOPPABLE = 1
     DECIDED = 2
@@ -46,6 +53,7 @@ class Running:
 
     __slots__ = (
         "_busy",
+        "_cpu",
         "_deadline",
         "_entered_at",
         "_error",
@@ -68,6 +76,8 @@ class Running:
         self._lock = threading.Lock()
         self._error: QueryCanceledError | None = None
         self._busy = False
+        self._cpu = (time.CLOCK_MONOTONIC, 0.0)
+        """The CPU clock of the thread that works on it, and its reading when that began."""
         self._state = _State.STOPPABLE
         self._token: Token[Running | None] | None = None
         self._wake: Callable[[], None] | None = None
@@ -99,6 +109,15 @@ class Running:
         )
 
     @property
+    def cpu_s(self) -> float:
+        """The CPU time of its session's thread in the present call. Any thread may ask."""
+        clock, began_s = self._cpu
+        try:
+            return time.clock_gettime(clock) - began_s
+        except OSError:  # The thread has ended.
+            return 0.0
+
+    @property
     def error(self) -> QueryCanceledError | None:
         """Why it must stop; None as long as it may go on."""
         return self._error
@@ -107,6 +126,7 @@ class Running:
         """A call of its session begins to work on it. Raises QueryCanceledError if it must stop."""
         self._token = _current.set(self)
         self._entered_at = time.monotonic()
+        self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
         self._busy = True
         try:
             self.check()

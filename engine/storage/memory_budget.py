@@ -3,7 +3,8 @@
 DuckDB has one pool for everything, and whoever allocates while it is full gets the error. A commit, flush, replay or
 checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can take that room
 too, so a watchdog keeps half of it free by canceling the largest one. If no query is the cause, it raises the limit
-further and logs a warning. The limit is lowered again when the last reservation ends.
+further and logs a warning. The limit is lowered again when the last reservation ends. While statements compete for a
+full pool, the watchdog keeps a reserve all the time, so that small statements and logins get through.
 
 DuckDB cannot evict the blocks of an index that it has loaded. Indexes beyond half of the limit are therefore not
 charged to it, so that queries still run, and `check_load` stops their growth.
@@ -20,6 +21,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import pairwise
 from typing import Any, TypeVar
 
 from ..errors import Error, OperationalError, QueryCanceledError
@@ -42,12 +44,14 @@ _LONG_S = 0.03
 _POLL_S = 0.01
 _FRESH_S = 0.05
 """A measurement takes 0.5 ms, so short reservations share one for this long."""
-_PRESSURE_S = 30.0
+_PRESSURE_S = 10.0
 """After a statement has run out of memory, the pool may be full at any instant for this long, whatever was measured."""
+_GROWTH_BYTES_PER_S = 500e6
+"""About how fast a query can fill memory, per second of CPU time."""
 _CANCEL_PAUSE_S = 0.03
 _WARN_PAUSE_S = 60.0
 _ATTEMPTS = 6
-_SAMPLES = 1000
+_SAMPLES = 200
 _ENTRY_BYTES = 16
 """About what an index needs for each row: 9 bytes for consecutive integers, and 46 for random UUIDs."""
 _LARGE_INDEX_SHARE = 16
@@ -99,7 +103,7 @@ class MemoryBudget:
             self._limit = self._raised_bytes = None
             self._samples.append(Usage())
         if instance is not None:  # It makes views and sequences follow DDL that is already committed.
-            budget = weakref.proxy(self)
+            budget = weakref.proxy(self)  # The registry must not keep the instance alive through it.
             duck.insist_on(instance, lambda work: budget.insist(work))
 
     @property
@@ -153,8 +157,17 @@ class MemoryBudget:
                 if error.sqlstate != OUT_OF_MEMORY or is_canceled or failures == _ATTEMPTS:
                     raise
 
+    def run_small(self, work: Callable[[], _T]) -> _T:
+        """Run repeatable work that needs little memory, and `insist` on it only if the pool is full."""
+        try:
+            return work()
+        except OperationalError as error:
+            if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
+                raise
+        return self.insist(work)
+
     def adjust(self) -> None:
-        """Bring DuckDB's limit up to date now, as after a statement that may have left indexes in memory."""
+        """Bring DuckDB's limit up to date now, as after a statement has run out of memory."""
         with self._lock:
             if not self._adjust(0.0):
                 self.expire()
@@ -205,33 +218,43 @@ class MemoryBudget:
         try:
             if (limit := self.limit_bytes) is None:
                 return True
-            return self._reserve_room(limit, age_s) if self._reservations else self._restore(limit, age_s)
+            is_contended = self._is_under_pressure and sum(1 for _ in self._statements()) > 1
+            if not (self._reservations or is_contended):
+                return self._restore(limit, age_s)
+            self._keep_room(limit, age_s)
         except Error as error:  # Even SET needs 2 kB. Any other error is the supervisor's concern.
             return error.sqlstate != OUT_OF_MEMORY or not any(self._statements())
+        return not is_contended
 
-    def _reserve_room(self, limit: int, age_s: float) -> bool:
-        now_s = time.monotonic()
-        is_long = any(long_at_s <= now_s for long_at_s, _ in self._reservations.values())
-        failures = max(count for _, count in self._reservations.values())
+    @property
+    def _is_under_pressure(self) -> bool:
+        return time.monotonic() - max(error_monitor.out_of_memory_at_s, self._canceled_at_s) < _PRESSURE_S
+
+    def _keep_room(self, limit: int, age_s: float) -> None:
+        now_s, reservations = time.monotonic(), self._reservations.values()
+        is_long = any(long_at_s <= now_s for long_at_s, _ in reservations)
+        failures = max((count for _, count in reservations), default=0)
         least = LONG_RESERVE_BYTES if is_long else SHORT_RESERVE_BYTES
         reserve = max(least, limit // _RESERVE_SHARE) << failures
-        if failures or now_s - error_monitor.out_of_memory_at_s < _PRESSURE_S:
+        if failures or self._is_under_pressure:
             self._raise_to(limit + reserve)  # First: measuring needs memory, too.
         usage = self._measure(age_s)
-        base = _base(limit, usage)
         if self._raised_bytes is None and usage.working_bytes + reserve <= limit:
-            return True
+            return
+        base = _base(limit, usage)
         self._raise_to(base + reserve)
-        if usage.unspillable_bytes <= base and (
-            usage.working_bytes <= base + reserve // 2
-            or not is_long
-            or self._can_evict_to(base + reserve // 2)
-        ):
-            return True
-        self._raise_to(usage.working_bytes + reserve)
-        if usage.query_bytes <= limit // 2 or not self._cancel_largest():
-            self._warn(limit, "a commit, checkpoint or WAL replay needs more")
-        return True
+        fits = usage.working_bytes <= base + reserve // 2
+        if fits and not reservations and self._raised_bytes != base + reserve:
+            self._set(base + reserve)
+        # A short reservation is over before a test would help, and the test itself might fail it.
+        is_tested = not fits and (is_long or not reservations)
+        if usage.unspillable_bytes <= base and (not is_tested or self._can_evict_to(base + reserve // 2)):
+            return
+        is_relieved = self._relieve(limit, usage)
+        if reservations and not fits:
+            self._raise_to(usage.working_bytes + reserve)
+            if not is_relieved:
+                self._warn(limit, "a commit, checkpoint or WAL replay needs more")
 
     def _restore(self, limit: int, age_s: float) -> bool:
         base = _base(limit, usage := self._measure(age_s))
@@ -241,30 +264,31 @@ class MemoryBudget:
         if wanted == self._raised_bytes:
             return True
         try:
-            self._rows(_set_sql(self.setting if wanted is None else f"{wanted} bytes"))
+            self._set(wanted)
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY:
                 raise
             if _base(limit, usage := self._measure(0.0)) > base:
                 return False
-            if usage.query_bytes > limit // 2 and self._cancel_largest():
+            if self._relieve(limit, usage):
                 return False
             self._warn(limit, "open transactions and results hold more")
-        else:
-            self._raised_bytes = wanted
         return True
 
     def _raise_to(self, size_bytes: int) -> None:
         if size_bytes > (self._raised_bytes or 0):
-            self._rows(_set_sql(f"{size_bytes} bytes"))
-            self._raised_bytes = size_bytes
+            self._set(size_bytes)
+
+    def _set(self, raised_bytes: int | None) -> None:
+        self._rows(_set_sql(self.setting if raised_bytes is None else f"{raised_bytes} bytes"))
+        self._raised_bytes = raised_bytes
 
     def _can_evict_to(self, size_bytes: int) -> bool:
         """Whether DuckDB can spill enough. Only a lower limit makes it try, so that is set for an instant."""
         try:
             self._rows(f"{_set_sql(f'{size_bytes} bytes')}; {_set_sql(f'{self._raised_bytes} bytes')}")
         except OperationalError:
-            self._rows(_set_sql(f"{self._raised_bytes} bytes"))
+            self._set(self._raised_bytes)
             return False
         return True
 
@@ -279,23 +303,20 @@ class MemoryBudget:
             )
         return self._samples[-1]
 
-    def _cancel_largest(self) -> bool:
-        """Cancel the statement that seems to hold the most. Returns whether any is about to release its memory."""
+    def _relieve(self, limit: int, usage: Usage) -> bool:
+        """Cancel the largest statements, if queries take the memory. Returns whether some is about to be released."""
         statements = [one for one in self._statements() if one.is_executing]
-        is_pending = any(one.error is not None for one in statements)
-        if is_pending and time.monotonic() - self._canceled_at_s < _CANCEL_PAUSE_S:
-            return True
-        victim = largest([one for one in statements if one.error is None], self._samples)
-        if victim is not None:
-            self._canceled_at_s = time.monotonic()
-            victim.stop(
-                QueryCanceledError(
-                    "out of memory: the statement was canceled to keep room for commits",
-                    sqlstate=OUT_OF_MEMORY,
-                    hint="Run fewer large queries at the same time, or increase memory_limit.",
-                )
-            )
-        return bool(statements)
+        if usage.query_bytes <= limit // 2 or not statements:
+            return False
+        victims = [one for one in statements if one.error is None]
+        # One at a time is too slow if many grow at once. The excess is taken to be spread evenly.
+        wanted = max(1, len(statements) * (usage.query_bytes - limit) // usage.query_bytes)
+        if time.monotonic() - self._canceled_at_s >= _CANCEL_PAUSE_S:
+            for _ in range(min(wanted - (len(statements) - len(victims)), len(victims))):
+                victims.remove(victim := largest(victims, self._samples))
+                victim.stop(_canceled())
+                self._canceled_at_s = time.monotonic()
+        return True
 
     def _warn(self, limit: int, reason: str) -> None:
         if time.monotonic() - self._warned_at_s >= _WARN_PAUSE_S:
@@ -309,21 +330,29 @@ class MemoryBudget:
         return duck.guarded(lambda: connection.execute(sql, parameters or None).fetchall())
 
 
-def largest(statements: Sequence[Running], samples: Sequence[Usage]) -> Running | None:
+def largest(statements: Sequence[Running], samples: Sequence[Usage]) -> Running:
     """Guess which statement holds the most memory, since DuckDB counts only the total.
 
-    A statement cannot hold more than the total has grown by since it began. Of those for which that is much, the
-    youngest is chosen: the older ones were already running before the growth.
+    A statement holds no more than it had the CPU time to fill, nor than the total has grown by since it began. Of those
+    for which that is much, the youngest is chosen: the older ones were already running before the growth.
     """
+    rises = [(after.at_s, after.query_bytes - before.query_bytes) for before, after in pairwise(samples)]
 
-    def growth(statement: Running) -> int:
-        sizes = [sample.query_bytes for sample in samples if sample.at_s >= statement.began_s]
-        return sizes[-1] - min(sizes) if sizes else 0
+    def most_bytes(statement: Running) -> float:
+        grown = sum(rise for at_s, rise in rises if rise > 0 and at_s >= statement.began_s)
+        return min(max(grown, 1), samples[-1].query_bytes, statement.cpu_s * _GROWTH_BYTES_PER_S)
 
-    growths = {statement: growth(statement) for statement in statements}
-    if not (most := max(growths.values(), default=0)):
-        return min(statements, key=lambda one: one.began_s, default=None)
-    return max((one for one in statements if 2 * growths[one] >= most), key=lambda one: one.began_s)
+    bounds = {statement: most_bytes(statement) for statement in statements}
+    most = max(bounds.values())
+    return max((one for one in statements if 2 * bounds[one] >= most), key=lambda one: one.began_s)
+
+
+def _canceled() -> QueryCanceledError:
+    return QueryCanceledError(
+        "out of memory: the statement was canceled to keep room for others",
+        sqlstate=OUT_OF_MEMORY,
+        hint="Run fewer large queries at the same time, or increase memory_limit.",
+    )
 
 
 def _base(limit: int, usage: Usage) -> int:

@@ -14,9 +14,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from ..errors import Error, OperationalError, QueryCanceledError
+from ..errors import Error, OperationalError
 from ..storage import duck, interruption, settings, shard
-from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.memory_budget import MemoryBudget
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
@@ -184,12 +183,7 @@ class Memtable:
                 duck.execute(connection, "COMMIT")
 
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:
-        try:
-            return self._read(sql, parameters)
-        except OperationalError as error:
-            if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
-                raise
-        return self._memory.insist(partial(self._read, sql, parameters))  # A lookup is never the cause.
+        return self._memory.run_small(partial(self._read, sql, parameters))
 
     def _read(self, sql: str, parameters: Parameters) -> list[Row]:
         with self._connection() as connection:

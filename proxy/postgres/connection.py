@@ -259,7 +259,11 @@ class PostgresConnection(Connection[messages.Message]):
             options = parameters.pop("options", "")
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
-            state = ClientState(self.served, lambda: self.session, start, self._facts())
+            memory = self.served.gateway.transactions.memory
+            state = memory.run_small(
+                lambda: ClientState(self.served, lambda: self.session, start, self._facts())
+            )
+            reported = memory.run_small(state.settings.reported)
             self._number = process(state.session.name)
         except Error as error:
             self._leave(error)
@@ -269,7 +273,7 @@ class PostgresConnection(Connection[messages.Message]):
         self._key = os.urandom(self._conversation.cancel_key_bytes)
         self._registry.connections[self._number] = self
         self.send(writer.authentication_ok())
-        for name, value in state.settings.reported():
+        for name, value in reported:
             self.send(writer.parameter_status(name, value))
         self.send(writer.backend_key_data(self._number, self._key))
         self.send(writer.ready_for_query(b"I"))

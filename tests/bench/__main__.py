@@ -12,6 +12,7 @@ from . import (
     analytics,
     cache,
     contention,
+    exhaustion,
     failover,
     flood,
     frames,
@@ -69,6 +70,7 @@ def main() -> None:
 
 
 main.add_command(analytics.tpcds)
+main.add_command(exhaustion.exhaustion)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)
 main.add_command(subscribe.subscribe)

@@ -1,4 +1,4 @@
-"""Failures of DuckDB at each of its calls in turn: `python -m tests.engine.duckdb_faults` runs all scenarios.
+"""Failures of DuckDB at each of its calls in turn: `python -m tests.engine.duckdb_faults` [WORD …]` runs the scenarios.
 
 The faults are real as far as DuckDB can stage them. A lack of memory aborts the connection's transaction, and
 invalidates the shard in a checkpoint. An INTERNAL error invalidates the instance.
@@ -13,6 +13,7 @@ import itertools
 import logging
 import re
 import shutil
+import sys
 import tempfile
 import threading
 import time
@@ -311,16 +312,10 @@ def main():
                 runs[f"{role}, {scenario}, {fault}"] = run
         runs[f"replay at start, {fault}"] = partial(replay, fault=fault, at_start=True)
         runs[f"replay in a restart, {fault}"] = partial(replay, fault=fault, at_start=False)
-    import sys
-    import traceback
-
     for name, run in runs.items():
         if all(word in name for word in sys.argv[1:]):
             with tempfile.TemporaryDirectory() as folder:
-                try:
-                    print(f"{name}: {run(Path(folder))}", flush=True)
-                except BaseException:
-                    print(name, "FAILED", traceback.format_exc()[-1500:], flush=True)
+                print(f"{name}: {run(Path(folder))}", flush=True)
 
 
 if __name__ == "__main__":

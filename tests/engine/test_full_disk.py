@@ -145,14 +145,15 @@ session.execute("INSERT INTO t SELECT range * 1000, range FROM range(1, 20000)")
 fill()
 from duckraft.engine.transactions.local_wal import LocalPart
 LocalPart.prepare_checkpoint = lambda self: None
+import logging
+logging.disable(logging.WARNING)
 error = refused("CHECKPOINT")
 assert "duckraft_s0" in str(error), error
-error = refused("UPDATE t SET v = -1 WHERE k = 1")
-assert "reopen the database" in error.hint
-session.execute("UPDATE t SET v = -1 WHERE k = 1000")  # The other shard has not failed, and the WAL has room.
+assert session.execute("SELECT count(*) FROM t").fetchall() == [(20001,)]  # DuckDB was restarted.
+session.execute("UPDATE t SET v = -1 WHERE k IN (1, 1000)")  # The WAL has room.
 with reopened() as database:
     assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(20001,)]
-    assert database.session().execute("SELECT k FROM t WHERE v = -1").fetchall() == [(1000,)]
+    assert database.session().execute("SELECT k FROM t WHERE v = -1 ORDER BY k").fetchall() == [(1,), (1000,)]
     database.session().execute("CHECKPOINT")
 """,
     "opening and closing": """

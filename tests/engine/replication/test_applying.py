@@ -10,7 +10,6 @@ import pytest
 from duckraft.engine.errors import (
     DataError,
     LockTimeoutError,
-    NotShownError,
     OperationalError,
 )
 from duckraft.engine.replication import replay
@@ -127,8 +126,8 @@ def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_doe
         primary.run("CREATE INDEX i ON t ((CAST(v AS INTEGER)))")
         primary.run("INSERT INTO t SELECT range, range FROM range(10)")
         primary.database.gateway.transactions.indexes_written = lambda _: ()
-        with pytest.raises(NotShownError):
-            primary.run("INSERT INTO t SELECT range, 'abc' FROM range(10, 20)")
+        primary.run("INSERT INTO t SELECT range, 'abc' FROM range(10, 20)")
+        assert primary.run("SELECT count(*) FROM t") == [(20,)]
         (other,) = others(members, primary)
         again = members.crash(primary.number)
         members.primary()

@@ -14,6 +14,7 @@ from duckraft.engine.errors import LogDamagedError, OperationalError
 from duckraft.engine.replication import replay
 from duckraft.engine.replication.records import Change, Kind, Record, encode
 from duckraft.engine.replication.replay import Replay
+from duckraft.engine.transactions.supervisor import Supervisor
 
 
 def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
@@ -26,7 +27,7 @@ def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
         if problems:
             raise problems.pop(0)
 
-    gateway = SimpleNamespace(transactions=SimpleNamespace(stores={}))
+    gateway = SimpleNamespace(transactions=SimpleNamespace(stores={}, supervisor=Supervisor()))
     played = cast("Any", None)
     one = Replay(cast("Any", gateway), played, played, played, played, lambda: None, Event())
     monkeypatch.setattr(one, "_apply", apply)

@@ -12,7 +12,9 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import NotShownError, OperationalError
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.storage import duck
+from duckraft.engine.transactions.store import ShardStore
 from duckraft.engine.transactions.transaction import State
 from tests.engine.damage import error_of, make, values, values_in, wal_of
 from tests.engine.replication.in_process import wait_for
@@ -29,6 +31,7 @@ def database(tmp_path: Path) -> Iterator[Database]:
 
 def insert_on_both_shards(database: Database, key: int) -> None:
     with database.session() as session:
+        session.execute("SET fast_path = off")
         session.execute("BEGIN")
         for each in (key, key + 100):
             session.execute("INSERT INTO t VALUES (?, 1)", [each])
@@ -66,17 +69,18 @@ def test_a_failed_fsync_leaves_all_logged_commits_in_doubt(database: Database) -
     assert sum(values(database.session()).values()) == 0
 
 
-def test_no_commit_overtakes_one_that_could_not_be_applied(
-    database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_commits_behind_one_that_duckdb_rejects_succeed_and_are_replayed_in_order(
+    database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    apply = Mock(side_effect=NotShownError("out of memory"))
-    with monkeypatch.context() as patch:
-        patch.setattr("duckraft.engine.transactions.writer.ShardWriter.apply", apply)
-        commits = commit_during_one_fsync(database, Mock())
-    assert all(isinstance(commit.exception(), NotShownError) for commit in commits)
-    assert apply.call_count == 1
-    database.close()
-    assert sum(values_in(tmp_path / "db").values()) == 2 * len(KEYS)
+    commit = Mock(side_effect=OperationalError("out of memory", sqlstate="53200"))
+    execute = ShardStore._execute
+    monkeypatch.setattr(
+        ShardStore, "_execute", lambda *call: commit() if call[2] == "COMMIT" else execute(*call)
+    )
+    for done in commit_during_one_fsync(database, Mock()):
+        done.result()
+    assert commit.call_count == 1
+    assert sum(values(database.session()).values()) == 2 * len(KEYS)
 
 
 def test_a_paused_shard_delays_only_its_own_commits(database: Database) -> None:
@@ -90,7 +94,7 @@ def test_a_paused_shard_delays_only_its_own_commits(database: Database) -> None:
     assert sum(values(session).values()) == 7
 
 
-def test_an_interrupt_after_logging_stops_further_writes(
+def test_a_commit_that_is_interrupted_after_logging_is_replayed_before_the_next(
     database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session = database.session()
@@ -98,10 +102,20 @@ def test_an_interrupt_after_logging_stops_further_writes(
         patch.setattr(database.gateway.transactions.gate, "committing", Mock(side_effect=KeyboardInterrupt))
         with pytest.raises(KeyboardInterrupt):
             session.execute("UPDATE t SET v = 1 WHERE k = 1")
-    with pytest.raises(OperationalError, match="a commit was interrupted"):
-        session.execute("UPDATE t SET v = 2 WHERE k = 1")
+    session.execute("UPDATE t SET v = v + 2 WHERE k = 1")
     database.close()
-    assert values_in(tmp_path / "db")[1] == 1
+    assert values_in(tmp_path / "db")[1] == 3
+
+
+def test_a_transaction_that_duckdb_has_aborted_unnoticed_is_not_logged(database: Database) -> None:
+    session, log = database.session(), wal_of(database)
+    session.execute("BEGIN")
+    session.execute("UPDATE t SET v = 1")
+    before = log.last_sequence
+    with pytest.raises(Error):
+        duck.execute(session.transaction.writers[1].connection, "SELECT error('ignored by its caller')")
+    assert error_of(lambda: session.execute("COMMIT")).sqlstate == "40001"
+    assert (log.last_sequence, sum(values(session).values())) == (before, 0)
 
 
 def test_an_interrupt_while_waiting_for_an_earlier_commit_is_deferred(database: Database) -> None:

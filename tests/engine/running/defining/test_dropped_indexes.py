@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import logging
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import NotShownError
+from duckraft.engine.errors import OperationalError
 from duckraft.engine.running.defining import indexed
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -23,7 +24,11 @@ def left(path: Path, *statements: str) -> Path:
         database.gateway.transactions.indexes_written = lambda _: ()
         for statement in statements[:-1]:
             session.execute(statement)
-        assert isinstance(error_of(session, statements[-1]), NotShownError)
+        supervisor = database.gateway.transactions.supervisor
+        supervisor.close()  # Those versions did not restart DuckDB.
+        with suppress(OperationalError):
+            session.execute(statements[-1])
+        assert supervisor.is_down
         copy = path.with_name("left")
         shutil.copytree(path, copy)
     return copy
