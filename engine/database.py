@@ -17,7 +17,7 @@ from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
 from .measuring.metrics import DATABASE_METRICS
 from .running.opening import open_gateway
-from .running.restart import check_may_wait
+from .running.reconnection import when_up
 from .services.access_control import EMBEDDED
 from .services.sessions import Client
 from .session import Session
@@ -143,14 +143,15 @@ class Database:
 
     def session(self, client: Client | None = None) -> Session:
         """A new session. client: who it works for; None for the program that embeds the database."""
-        if not self._closed:
-            check_may_wait(self.gateway)
-            self.gateway.transactions.supervisor.wait()
+        if self._closed:
+            raise InterfaceError("the database is closed")
+        return when_up(self.gateway, lambda _: self._new_session(client))
+
+    def _new_session(self, client: Client | None) -> Session:
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
-            name = f"s{next(self._numbers)}"
-            session = self.gateway.transactions.memory.run_small(partial(Session, self, name, client))
+            session = Session(self, f"s{next(self._numbers)}", client)
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session

@@ -11,19 +11,20 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from . import forking
 from .access.masking import masked
-from .errors import InterfaceError, Notice, QueryCanceledError, as_error, is_bug
+from .errors import Error, InterfaceError, Notice, QueryCanceledError, as_error, is_bug
 from .gateway.own_settings import OWN
 from .monitoring.execution import Execution
 from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
 from .results.result import Result
-from .running import dispatch, restart
+from .running import dispatch
 from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
@@ -35,6 +36,7 @@ from .running.open_results import OpenResults
 from .running.out_of_memory import is_repeatable
 from .running.permitting import permission
 from .running.reading import fragments, queries
+from .running.reconnection import Reconnection
 from .running.settings import keep
 from .services.access_control import EMBEDDED
 from .services.sessions import Client
@@ -44,7 +46,6 @@ from .sql.shown_list import UNRESERVED_LISTS
 from .sql.statement import Statement
 from .storage import duck
 from .storage.interruption import Running
-from .transactions.supervisor import outcome_unknown
 from .transactions.transaction import State
 from .types import Parameters, quote_string
 
@@ -96,11 +97,7 @@ class Session:
         """The text of the statement that runs, or ran last, without its secrets."""
         self.since = 0.0
         """When it began, in seconds since 1970."""
-        self._supervisor = database.gateway.transactions.supervisor
-        self._generation = self._supervisor.generation
-        """That of the DuckDB instance to which it is connected."""
-        self._waiting: Running | None = None
-        """Stands for the next statement while that waits for a restart."""
+        generation = database.gateway.transactions.supervisor.generation
         self.context = Context(
             database.gateway, lambda: database.plans, dispatch.run, AtPrimary(), ReadConsistency(), name
         )
@@ -114,6 +111,7 @@ class Session:
         self._resolver: Resolver | None = None
         self._running: Running | None = None
         self._results = OpenResults(self.context)
+        self._reconnection = Reconnection(self.context, self._results, generation)
         self._closed = False
         database.gateway.sessions.join(self)
         forking.stays_here(self, Session._leave_results)
@@ -140,11 +138,11 @@ class Session:
         if not isinstance(sql, str):
             raise TypeError(f"statement must be a str, not {type(sql).__name__}")
         self.resume()
-        generation, is_alone = self._generation, rows is None and self.transaction is None
+        is_alone = rows is None and self.transaction is None
         try:
             return self._execute(sql, parameters, rows, arrow, written)
         except QueryCanceledError as error:
-            was_aborted = generation != self._supervisor.generation and error.sqlstate == "40001"
+            was_aborted = self._reconnection.is_due and error.sqlstate == "40001"
             if not (was_aborted and is_alone and is_repeatable(self.context, Statement(sql))):
                 raise
         self.resume()  # A restart of DuckDB has ended it, and it gets one more attempt.
@@ -163,7 +161,7 @@ class Session:
         cached = self.cached_plans.get(sql) if is_final else None
         if cached is not None and cached.is_exact and (result := self.try_cached(cached, parameters, arrow)):
             return result
-        given, epoch = sql, self.cached_plans.epoch()
+        given, epoch, was_alone = sql, self.cached_plans.epoch(), not self.in_transaction
         running = self._begin(written, parameters)
         execution = self.context.execution
         try:
@@ -181,13 +179,16 @@ class Session:
             else:
                 with translation.positions():
                     sql, result = self._run(translation.text, parameters, rows)
-            if self._generation != self._supervisor.generation and not running.was_decided:
+            if self._reconnection.is_due and result.columns and not running.was_decided:
                 result.close()  # It may have seen a part of the commit that failed.
-                raise self._supervisor.error()
+                raise self.context.gateway.transactions.supervisor.error()
         except BaseException as error:
             self.context.notices.clear()
             execution.fail(error)
             running.end()
+            if was_alone and self.in_transaction:  # Its client would not know that it has to roll back.
+                with suppress(Error):
+                    self.context.connections.transactions.roll_back()
             if (reported := self._reported(running, error)) is error:
                 raise
             raise reported from (error if is_bug(error) else None)
@@ -214,41 +215,21 @@ class Session:
     def _reported(self, running: Running, error: BaseException) -> BaseException:
         """Return what the client is told of a statement that has raised."""
         if isinstance(error, QueryCanceledError):
-            error = (
-                running.error or error
-            )  # Whoever waits for rows of a shard is not told why it was canceled.
-        if self._generation != self._supervisor.generation and isinstance(error, Exception):
-            error = restart.explained(self._supervisor, running, error, in_transaction=self.in_transaction)
+            # Whoever waits for rows of a shard is not told why it was canceled.
+            error = running.error or error
+        if self._reconnection.is_due and isinstance(error, Exception):
+            error = self._reconnection.explain(running, error)
         is_direct = self.client.protocol == EMBEDDED and not self.client.node  # A server logs a bug first.
         return as_error(error) if is_direct and is_bug(error) else error
 
     def resume(self) -> None:
         """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
-        if self._generation == self._supervisor.generation or self.running is not None:
-            return
-        restart.check_may_wait(self.context.gateway)
-        self.abort_for_restart()
-        waiting = self._waiting = Running(lambda: None, self.context.timeout_s)
-        try:
-            waiting.enter()
-            generation = self._supervisor.wait()
-        finally:
-            waiting.leave()
-            waiting.end()
-        self._results.forget_latest()
-        restart.reconnect(self.context)
-        self._generation = generation
+        if self._reconnection.is_due and self.running is None:
+            self._reconnection.reconnect()
 
     def abort_for_restart(self) -> None:
         """As `Member.abort_for_restart`. Any thread may call it, any number of times."""
-        error = self._supervisor.abort_error()
-        self.end_transaction(error)
-        if (running := self.running) is not None:
-            running.stop(error)
-            return  # The statement may be setting the results aside.
-        for result in self._results.all():
-            if result.running is not None:
-                result.abort(outcome_unknown() if result.running.was_decided else error)
+        self._reconnection.abort(self.running)
 
     def try_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
@@ -258,8 +239,7 @@ class Session:
         It never waits or raises, so an event loop may call it.
         """
         context = self.context
-        is_connected = self._generation == self._supervisor.generation
-        if self._results.may_occupy or not is_connected or not context.limits.enter(None):
+        if self._results.may_occupy or self._reconnection.is_due or not context.limits.enter(None):
             return None
         began_at, began_s = time.time(), time.monotonic()
         execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
@@ -269,7 +249,7 @@ class Session:
         finally:
             context.wants_arrow = None
             context.limits.leave()
-        if plan.is_query and self._generation != self._supervisor.generation:
+        if plan.is_query and self._reconnection.is_due:
             return None
         if result is not None:
             self.statement, self.since = plan.shown, began_at
@@ -311,8 +291,8 @@ class Session:
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
         """Run a statement in DuckDB's SQL: the text that it came to, and its result."""
-        if self.context.has_lost_temporaries:
-            restart.report_lost_temporaries(self.context, sql)
+        if self._reconnection.has_lost_temporaries:
+            self._reconnection.report_lost_temporaries(sql)
         if self.context.on_commit:
             on_commit.catch_up(self.context)
         resolved = self.resolution(sql)
@@ -477,7 +457,11 @@ class Session:
 
     def cancel(self, why: QueryCanceledError | None = None) -> None:
         """Stop the statement that is running, if one is; it raises QueryCanceledError. why: another one than usual."""
-        for running in (*(result.running for result in self._results.aside()), self._waiting, self._running):
+        for running in (
+            *(result.running for result in self._results.aside()),
+            self._reconnection.waiting,
+            self._running,
+        ):
             if running is not None and (running.busy or running is self._running):
                 running.cancel() if why is None else running.stop(why)
 

@@ -81,8 +81,6 @@ class Context:
 
     subscribe: Callable[[Context, Statement, Parameters], Result]
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
-    has_lost_temporaries = False
-    """Whether a restart of DuckDB has dropped its temporary objects, and its client has yet to be told."""
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
     group_ddl: GroupDdl | None = None

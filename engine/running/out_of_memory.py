@@ -35,9 +35,11 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
     if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
         return False
     gateway, running = context.gateway, interruption.current()
-    gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
+    has_more_room = gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
     if running is None or running.was_decided or not error.is_undone or not is_repeatable(context, statement):
         return False
+    if has_more_room:
+        return True
     has_rivals = any(one is not running and one.is_executing for one in gateway.sessions.statements())
     if not has_rivals or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False

@@ -139,6 +139,11 @@ def is_invalidated(exception: _duckdb.Error) -> bool:
     return _INVALIDATED in str(exception)
 
 
+def is_aftermath(error: errors.Error) -> bool:
+    """Whether an error only says that an earlier one has invalidated a database or its instance."""
+    return f"{_INVALIDATED} because" in error.message
+
+
 def mentions_memory(error: errors.Error) -> bool:
     """Whether an error is a lack of memory, or reports one as its origin."""
     return error.sqlstate == OUT_OF_MEMORY or _LACKS_MEMORY.search(error.message) is not None

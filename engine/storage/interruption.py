@@ -273,6 +273,13 @@ def decide() -> None:
         running.decide()
 
 
+def note_commit() -> None:
+    """Record that another process has committed for the statement that this thread runs: it must not run again."""
+    running = _current.get()
+    if running is not None:
+        running.was_decided = True
+
+
 def renew() -> None:
     """The statement that this thread runs was undone, and begins anew."""
     running = _current.get()

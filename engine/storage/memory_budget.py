@@ -90,6 +90,8 @@ class MemoryBudget:
         """DuckDB's limit while it is higher than the user's."""
         self._reservations: dict[object, tuple[float, int]] = {}
         """For each, from when it counts as long, and how often its work has run out of memory."""
+        self._index_room_bytes = 0
+        """By how much it was last raised for indexes."""
         self._samples = deque([Usage()], _SAMPLES)
         self._is_watched = False
         self._canceled_at_s = self._warned_at_s = -math.inf
@@ -166,11 +168,13 @@ class MemoryBudget:
                 raise
         return self.insist(work)
 
-    def adjust(self) -> None:
-        """Bring DuckDB's limit up to date now, as after a statement has run out of memory."""
+    def adjust(self) -> bool:
+        """Bring DuckDB's limit up to date, as after a lack of memory. Returns whether it has risen for indexes."""
         with self._lock:
+            before_bytes = self._index_room_bytes
             if not self._adjust(0.0):
                 self.expire()
+            return self._index_room_bytes > before_bytes
 
     @property
     def has_outgrown_indexes(self) -> bool:
@@ -258,7 +262,7 @@ class MemoryBudget:
 
     def _restore(self, limit: int, age_s: float) -> bool:
         base = _base(limit, usage := self._measure(age_s))
-        wanted = None if base == limit else base
+        wanted, self._index_room_bytes = None if base == limit else base, base - limit
         if wanted is not None:
             self._warn(limit, f"indexes take {_shown(usage.index_bytes)}, and cannot be evicted")
         if wanted == self._raised_bytes:

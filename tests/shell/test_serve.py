@@ -17,6 +17,7 @@ from urllib.request import urlopen
 import psycopg
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.shell import exit_codes
 
 pytestmark = pytest.mark.slow
@@ -25,9 +26,9 @@ pytestmark = pytest.mark.slow
 class Process:
     """A server. port: where it speaks PostgreSQL's protocol."""
 
-    def __init__(self, options: Sequence[str]) -> None:
+    def __init__(self, options: Sequence[str], program: Sequence[str] = ("-m", "duckraft.shell")) -> None:
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "duckraft.shell", "serve", *options, "--postgres", "127.0.0.1:0"],
+            [sys.executable, *program, "serve", *options, "--postgres", "127.0.0.1:0"],
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -157,3 +158,36 @@ def test_two_servers_do_not_share_an_address_or_a_directory(tmp_path: Path) -> N
             assert f"cannot listen on 127.0.0.1:{first.port}" in errors
         with serve(str(tmp_path / "db")) as second:
             assert second.process.wait(60) == exit_codes.NO_DATABASE
+
+
+_UNRECOVERABLE = """
+import sys
+from duckraft.engine.errors import OperationalError
+from duckraft.engine.transactions import store, supervisor
+from duckraft.shell.__main__ import main
+
+def fail(*_):
+    store.ShardStore.read_applied = fail
+    raise OperationalError("Input/output error", sqlstate="58030")
+
+supervisor.RETRY_PAUSES_S = (0,)
+store.ShardStore._execute = fail
+sys.exit(main())
+"""
+
+
+def test_a_server_that_cannot_recover_exits_and_has_lost_nothing(tmp_path: Path) -> None:
+    with Database.open(tmp_path) as database:
+        database.session().execute("CREATE TABLE t (a INT)")
+    server = Process([str(tmp_path)], ("-c", _UNRECOVERABLE))
+    try:
+        with server.connect() as connection:
+            connection.execute("INSERT INTO t FROM range(10)")
+        errors = server.process.communicate(timeout=60)[1]
+    finally:
+        server.process.kill()
+    assert server.process.returncode == exit_codes.NO_DATABASE
+    assert "Input/output error" in errors
+    assert "Check the disk" in errors
+    with Database.open(tmp_path) as database:
+        assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(10,)]

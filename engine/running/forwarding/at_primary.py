@@ -118,6 +118,8 @@ class AtPrimary:
             wants = texts
         run = partial(session.execute, sql, parameters, arrow=wants)
         result = self._judging(run, is_harmless=is_harmless)
+        if self.transaction is None and not is_harmless:
+            interruption.note_commit()
         context.notices.extend(session.take_notices())
         if not result.streaming:
             context.connections.on_interrupt.discard(self.stop)
@@ -179,6 +181,7 @@ class AtPrimary:
         session = self.open(context, cluster)
         try:
             result = self._judging(partial(session.execute, sql), unknown="08007")
+            interruption.note_commit()
             context.notices.extend(session.take_notices())
             return result.tag
         finally:

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
+import duckdb
 import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
+from duckraft.engine.storage.arriving import arriving
 from duckraft.engine.transactions.writer import ShardWriter
 from tests.engine.gateway.support import error_of, rows
 
@@ -48,3 +51,11 @@ def test_a_copy_whose_rows_cannot_be_logged_says_so(monkeypatch: pytest.MonkeyPa
             error = error_of(session, f"COPY t FROM '{file}'")
         assert (error.sqlstate, error.message) == ("53100", "the disk is full")
         assert rows(session, "SELECT count(*) FROM t") == [(0,)]
+
+
+def test_a_failure_to_unregister_the_rows_fails_the_load() -> None:
+    """It aborts DuckDB's transaction, whose COMMIT would silently lose the rows."""
+    connection = Mock(unregister=Mock(side_effect=duckdb.OutOfMemoryException("no room")))
+    with pytest.raises(OperationalError) as caught, arriving(connection, "r", pa.schema({}), []):
+        pass
+    assert caught.value.sqlstate == "53200"

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, OperationalError
 from duckraft.proxy.http.readiness import why_not_ready
 from tests.engine.admin.fake_cluster import FakeCluster
+from tests.engine.duckdb_faults import internal_error
+from tests.engine.replication.in_process import wait_for
 from tests.proxy.http.watching import watching
 
 
@@ -44,3 +49,25 @@ def test_a_node_is_ready_that_has_caught_up_and_knows_a_primary(
         database.gateway.cluster = cluster
         assert why_not_ready(node.serving.server) == why
         database.gateway.cluster = None
+
+
+def test_the_probes_show_a_restart_of_duckdb_and_its_failure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("duckraft.engine.transactions.supervisor.RETRY_PAUSES_S", (0,))
+    with Database.open(tmp_path) as database, watching(database) as node:
+        supervisor, may_fail = database.gateway.transactions.supervisor, threading.Event()
+        failures: list[Error] = []
+        supervisor.on_failure = failures.append
+
+        def restart() -> None:
+            may_fail.wait()
+            raise OperationalError("No space left on device", sqlstate="53100")
+
+        supervisor.restart = restart
+        internal_error(database.gateway.instance)
+        assert [node.ask(probe).status for probe in ("/healthz", "/readyz")] == [200, 503]
+        may_fail.set()
+        wait_for(lambda: failures)
+        for answer in map(node.ask, ("/healthz", "/readyz")):
+            assert (answer.status, "No space left on device" in answer.text) == (503, True)

@@ -220,6 +220,8 @@ class GroupSessions:
         self.planned.note_write()
         if group in self._begun:
             self.changed.add(group)
+        else:
+            interruption.note_commit()
 
     @contextmanager
     def releasing(self) -> Iterator[dict[str, str]]:

@@ -15,6 +15,7 @@ from ....groups.commits import commit, end_prepared, prepare, settle
 from ....groups.names import PREFIX, decider_of, others_of, public_name
 from ....groups.steps import HOME, Ask, Commit, Prepare
 from ....sql.isolation import Isolation
+from ....storage import interruption
 from ....types import quote_string
 from ...dml.pinned_keys import MOST_KEYS
 from ..connections.home import is_primary, takes_part, transact_at_home
@@ -35,6 +36,8 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     changed = sessions.changed | ({HOME} if takes_part(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
     _warn_of(context, carry_out(steps, partial(_ask, context, sessions)))
+    if changed:
+        interruption.note_commit()
 
 
 def prepare_groups(context: Context, sessions: GroupSessions, transaction: Transaction, name: str) -> None:

@@ -1,0 +1,73 @@
+"""A statement that runs out of memory beside others is retried, and leaves its session usable."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from tests.engine.duckdb_faults import Injection, calls, is_statement
+
+INSERT = "INSERT INTO t SELECT i, i FROM range(10) r(i)"
+
+
+@pytest.fixture
+def session():
+    with Database.open(shards=2, threads=1) as database:
+        session = database.session()
+        session.execute("CREATE TABLE t (id INT, n INT) SHARD BY HASH (id)")
+        yield session
+
+
+def with_a_rival(session, monkeypatch):
+    rival = SimpleNamespace(is_executing=True)
+    monkeypatch.setattr(session.database.gateway.sessions, "statements", lambda: [rival])
+
+
+def outcome(session, sql, tried, only=""):
+    """The SQLSTATE of a statement of which one call runs out of memory, and that call."""
+    injection = Injection("memory", tried, None, calls(is_statement, only))
+    with injection.active():
+        try:
+            session.execute(sql).fetchall()
+        except Error as error:
+            return error.sqlstate, injection.call
+    return "ok", injection.call
+
+
+@pytest.mark.parametrize(
+    ("has_rival", "before", "expected"), [(True, "", "ok"), (False, "", "53200"), (True, "BEGIN", "53200")]
+)
+def test_only_an_autocommit_statement_with_rivals_is_retried(
+    session, monkeypatch, has_rival, before, expected
+):
+    if has_rival:
+        with_a_rival(session, monkeypatch)
+    session.execute(before)
+    assert outcome(session, INSERT, set(), "INSERT INTO duckraft_s")[0] == expected
+    session.execute("ROLLBACK" if before else "")
+    assert session.execute("SELECT count(*) FROM t").fetchall() == [(10 if expected == "ok" else 0,)]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    ["SELECT n, count(*) FROM t GROUP BY n ORDER BY n", "UPDATE t SET id = id + 1", "FROM duckraft.tables"],
+)
+def test_an_autocommit_session_never_finds_itself_in_an_aborted_transaction(tmp_path, sql):
+    with Database.open(tmp_path, shards=2, threads=1, memory_limit="50MB") as database:
+        session, other, tried = database.session(), database.session(), set()
+        session.execute("CREATE TABLE t (id INT, n INT) SHARD BY HASH (id)")
+        session.execute(INSERT)
+        while True:
+            other.execute("UPDATE t SET n = n + 1")  # After a commit, a query takes a snapshot.
+            state, call = outcome(session, sql, tried)
+            assert state in ("ok", "53200"), call
+            assert (
+                session.execute("SELECT count(*), sum(n) FROM t").fetchall()
+                == other.execute("SELECT count(*), sum(n) FROM t").fetchall()
+            ), call
+            if call is None:
+                break
+        assert len(tried) > 3
