@@ -22,6 +22,7 @@ from uuid import UUID
 
 from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.sql.type_names import Type, parse_type
+from duckraft.engine.storage import duck
 from duckraft.engine.types import Column, Row
 
 from . import values
@@ -298,6 +299,8 @@ def read_described(value: Any) -> Any:
         return [read_described(one) for one in value]
     if not isinstance(value, dict):
         return value
+    if "text" in value and values.CAST_FROM_TEXT.fullmatch(str(value.get("type"))):
+        return duck.typed_value(read_described(value["text"]), value["type"])
     if "type" not in value or "value" not in value or not isinstance(value["type"], str):
         raise DataError(
             'a JSON object is not a valid value without "type" and "value"',

@@ -17,6 +17,7 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.storage import duck
 
 SAFE_INTEGER = (1 << 53) - 1
 """Up to here, and down to its negative, a JSON number is exact for every client."""
@@ -25,6 +26,10 @@ _INTERVAL = re.compile(
     r"([+-]?)P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,12})H)?(?:(\d{1,12})M)?(?:(\d{1,12})(?:\.(\d{1,6}))?S)?)?",
     re.ASCII,
 )
+CAST_FROM_TEXT = re.compile(
+    r"(?:JSON|BIT|U?HUGEINT|BIGNUM|INTERVAL|DATE|TIME(?:STAMP)?(?:_NS| WITH TIME ZONE)?)(?:\[\]){0,8}"
+)
+"""The types with values that Python cannot represent. Such a parameter is sent as text for DuckDB to cast."""
 _MICROSECOND = timedelta(microseconds=1)
 
 INTEGER_BITS = {
@@ -139,6 +144,8 @@ def described(value: Any) -> Any:
     writer = _WRITERS.get(type(value))
     if writer is None:
         writer = next((known for kind, known in _WRITERS.items() if isinstance(value, kind)), None)
+    if writer is None and isinstance(value, duck.Value) and CAST_FROM_TEXT.fullmatch(str(value.type)):
+        return {"type": str(value.type), "text": described(value.object)}
     if writer is None:
         raise ProgrammingError(
             f'cannot send a value of Python type {type(value).__name__}', sqlstate="22023",

@@ -13,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from duckraft.engine.errors import DataError, Error, ProgrammingError
+from duckraft.engine.storage.duck import typed_value
 from duckraft.proxy.lines import values
 from duckraft.proxy.lines.rows import read_described
 
@@ -161,3 +162,11 @@ def test_what_cannot_be_sent_is_refused() -> None:
     with pytest.raises(ProgrammingError) as caught:
         values.described(object())
     assert caught.value.sqlstate == "22023"
+
+
+@pytest.mark.parametrize(
+    ("text", "kind"), [("[1]", "JSON"), ("1 month", "INTERVAL"), (["infinity", None], "DATE[]")]
+)
+def test_a_value_that_python_lacks_is_sent_as_text_with_its_type(text: Any, kind: str) -> None:
+    read = read_described(json.loads(json.dumps(values.described(typed_value(text, kind)))))
+    assert (read.object, str(read.type)) == (text, kind)
