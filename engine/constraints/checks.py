@@ -24,6 +24,7 @@ from ..transactions.key_locks import Purpose, ValueLock
 from .filters import Filters, Loaded, hashed
 from .finder import Finder, all_shards, asking, numbered, shards_of
 from .kept import FEW, KeptKeys, Key, Link, Unique, Value
+from .violations import duplicate_detail
 
 _MOST_SORTED = 1 << 24
 """So many hashes are in memory at a time, twice: 256 MB."""
@@ -282,6 +283,7 @@ def _refuse_repeated(unique: Unique, counts: Counter[Value]) -> None:
     raise IntegrityError(
         f'Duplicate key "{listed}" violates {kind} constraint.',
         sqlstate="23505",
+        detail=duplicate_detail(names, value),
         violated=Violated(key.table.schema, key.table.name, definition.name),
     )
 

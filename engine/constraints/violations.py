@@ -7,6 +7,7 @@ Leaves to others: keys that duckraft keeps, whose errors say it themselves (`con
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from ..catalog.model import Table
 from ..errors import IntegrityError, Violated
@@ -15,8 +16,11 @@ from ..shards.definitions import Constraint, constraints_of, indexes_of
 from ..sql.constraints import indexed_columns
 from ..sql.lexer import significant
 from ..sql.target import name_of_target
+from ..sql.within import changes_within
 from ..storage import duck
+from ..types import quote_identifier
 
+_PLAIN = re.compile(r"[a-z_][a-z0-9_]*")
 _NOT_NULL = re.compile(r"NOT NULL constraint failed: .*?\.(.*)")
 _CHECK = re.compile(r"CHECK constraint failed on table .* with expression (.*)", re.DOTALL)
 _DUPLICATE = re.compile(r'Duplicate key "(.*)" violates (primary key|unique) constraint', re.DOTALL)
@@ -25,48 +29,70 @@ _DUPLICATE_OF_ANY = re.compile(r'PRIMARY KEY or UNIQUE constraint violation: dup
 
 def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
     """Have an error of a statement say what was violated, as far as that can be known. Raises nothing new."""
-    target = name_of_target(sql)
-    table = None if target is None else gateway.find_table(target)
-    if table is None:
-        return
-    found = _NOT_NULL.match(error.message)
-    if found is not None:
-        name = significant(found[1])[0].identifier  # DuckDB quotes it where SQL must.
-        error.violated = Violated(table.schema, table.name, column=name)
+    texts = [sql, *(sql[one.start : one.end] for one in changes_within(sql))]
+    found = (gateway.find_table(name) for name in map(name_of_target, texts) if name is not None)
+    tables = list({table.key: table for table in found if table is not None}.values())
+    if (null := _NOT_NULL.match(error.message)) is not None and len(tables) == 1:
+        name = significant(null[1])[0].identifier  # DuckDB quotes it where SQL must.
+        error.violated = Violated(tables[0].schema, tables[0].name, column=name)
         return
     with gateway.asking(about_rows=False) as connection:
-        constraints = constraints_of(connection, table) + [
-            Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))
-            for index in indexes_of(connection, table)
-            if index.is_unique
-        ]
-        known = _violated(connection, constraints, table, error.message)
-    error.violated = Violated(table.schema, table.name, known)
+        fitting = [(table, one) for table in tables for one in _fitting(connection, table, error.message)]
+    if len({(table.key, one.name) for table, one in fitting}) == 1:
+        table, constraint = fitting[0]
+        error.violated = Violated(table.schema, table.name, constraint.name)
+        error.detail = error.detail or _detail(constraint, error.message)
+    elif len(tables) == 1:
+        error.violated = Violated(tables[0].schema, tables[0].name)
 
 
-def _violated(
-    connection: duck.Connection, constraints: list[Constraint], table: Table, message: str
-) -> str | None:
-    """The name of the one constraint that a message can be about."""
+def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
+    """Returns PostgreSQL's DETAIL for a duplicate key, which ORMs parse. parts: column names, or `(expression)`."""
+    shown = (
+        part[1:-1]
+        if part[0] + part[-1] == "()"
+        else part
+        if _PLAIN.fullmatch(part)
+        else quote_identifier(part)
+        for part in parts
+    )
+    return f"Key ({', '.join(shown)})=({', '.join(values)}) already exists."
+
+
+def _detail(key: Constraint, message: str) -> str | None:
+    if (found := _DUPLICATE.match(message)) is not None and (pairs := _pairs(key, found[1])) is not None:
+        named = zip(key.columns, pairs.groups()[::2], strict=True)
+        parts = [part if column or part.startswith("(") else f"({part})" for column, part in named]
+        return duplicate_detail(parts, pairs.groups()[1::2])
+    found = _DUPLICATE_OF_ANY.match(message)
+    return duplicate_detail(key.columns, [found[1]]) if found is not None and all(key.columns) else None
+
+
+def _pairs(key: Constraint, listed: str) -> re.Match[str] | None:
+    """Matches DuckDB's `name: value, …` against a key. The groups are the names and values in turn."""
+    return re.fullmatch(
+        ", ".join(f"({re.escape(name) or '.*?'}): (.*)" for name in key.columns), listed, re.DOTALL
+    )
+
+
+def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Constraint]:
+    """Returns the constraints of a table that a message can be about."""
+    constraints = constraints_of(connection, table) + [
+        Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))
+        for index in indexes_of(connection, table)
+        if index.is_unique
+    ]
     if (found := _CHECK.match(message)) is not None:
-        fitting = [one for one in constraints if one.kind == "CHECK" and one.text == found[1]]
-    elif (found := _DUPLICATE.match(message)) is not None:
-        fitting = [
-            one
-            for one in constraints
-            if one.kind == found[2].upper()
-            and re.fullmatch(", ".join(f"{re.escape(name)}: .*" for name in one.columns), found[1], re.DOTALL)
-        ]
-        fitting = fitting or [one for one in constraints if "" in one.columns]  # An index of expressions.
+        return [one for one in constraints if one.kind == "CHECK" and one.text == found[1]]
+    if (found := _DUPLICATE.match(message)) is not None:
+        fitting = [one for one in constraints if one.kind == found[2].upper() and _pairs(one, found[1])]
+        fitting = [one for one in fitting if all(one.columns)] or fitting  # Else an index of expressions.
         # A value may look like the names of further columns.
-        fitting = [one for one in fitting if len(one.columns) == max(len(other.columns) for other in fitting)]
-    elif (found := _DUPLICATE_OF_ANY.match(message)) is not None:
+        return [one for one in fitting if len(one.columns) == max(len(other.columns) for other in fitting)]
+    if (found := _DUPLICATE_OF_ANY.match(message)) is not None:
         keys = [one for one in constraints if one.kind in ("PRIMARY KEY", "UNIQUE")]
-        fitting = [one for one in keys if len(keys) == 1 or _may_have(connection, table, one, found[1])]
-    else:
-        fitting = [one for one in constraints if one.kind == "FOREIGN KEY"]
-    names = {one.name for one in fitting}
-    return names.pop() if len(names) == 1 else None
+        return [one for one in keys if len(keys) == 1 or _may_have(connection, table, one, found[1])]
+    return [] if _NOT_NULL.match(message) else [one for one in constraints if one.kind == "FOREIGN KEY"]
 
 
 def _may_have(connection: duck.Connection, table: Table, key: Constraint, value: str) -> bool:

@@ -78,3 +78,24 @@ def test_sharded_tables_and_unique_indexes_have_names_too(session: Session) -> N
     session.execute("CREATE UNIQUE INDEX lowered ON r (lower(v))")
     session.execute("INSERT INTO r VALUES ('x')")
     assert error_of(session, "INSERT INTO r VALUES ('X')").violated == Violated("main", "r", "lowered")
+
+
+@pytest.mark.parametrize("clause", ["", "REFERENCE"])
+def test_a_duplicate_key_is_shown_as_postgresql_shows_it(session: Session, clause: str) -> None:
+    session.execute(
+        f'CREATE TABLE d (a INT, b TEXT, "eMail" TEXT UNIQUE, c TEXT, PRIMARY KEY (a, b)) {clause}'
+    )
+    session.execute("CREATE UNIQUE INDEX folded ON d (lower(c))")
+    session.execute("INSERT INTO d VALUES (1, 'x, y: z', 'm', 'c')")
+    for sql, constraint, key in (
+        ("INSERT INTO d VALUES (1, 'x, y: z', 'n', 'd')", "d_pkey", "(a, b)=(1, x, y: z)"),
+        ("INSERT INTO d VALUES (2, 'x', 'm', 'd')", "d_eMail_key", '("eMail")=(m)'),
+        ("INSERT INTO d VALUES (2, 'x', 'n', 'C')", "folded", "(lower(c))=(c)"),
+        (
+            "WITH w AS (INSERT INTO d (a, b) VALUES (1, 'x, y: z') RETURNING a) FROM w",
+            "d_pkey",
+            "(a, b)=(1, x, y: z)",
+        ),
+    ):
+        error = error_of(session, sql)
+        assert (error.violated.constraint, error.detail) == (constraint, f"Key {key} already exists.")
