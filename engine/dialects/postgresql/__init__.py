@@ -10,18 +10,33 @@ import re
 from collections.abc import Iterator
 
 from ...sql.classify import StatementKind, classify
+from ...sql.lexer import matching_parenthesis
 from ...sql.reader import Reader
 from ..additions.words import WORDS
-from ..edits import Edit
+from ..edits import Edit, text_at
 from .calls import CALLS
 from .casts import cast
-from .names import names, quoted
+from .names import names, quoted, star
 from .operators import descending, divide, limit, quantified, series
 from .patterns import like, similar
 from .statement import Rule, Statement
 
+
+def _included(statement: Statement, index: int) -> Iterator[Edit]:
+    """Removes INCLUDE from a primary key or unique constraint. It only adds columns to PostgreSQL's index."""
+    lexemes = statement.lexemes
+    if text_at(lexemes, index - 1) != ")" or text_at(lexemes, index + 1) != "(":
+        return
+    opening = max(at for at in range(index) if lexemes[at].text == "(" or at == 0)
+    end = matching_parenthesis(lexemes, index + 1)
+    if end is not None and text_at(lexemes, opening - 1).upper() in ("KEY", "UNIQUE"):
+        start, stop = lexemes[index].start, lexemes[end].end
+        yield Edit(start, stop, " " * (stop - start))
+
+
 _RULES: dict[str, Rule] = {
     **CALLS,
+    "*": star,
     "/": divide,
     "/-": divide,
     "/+": divide,
@@ -32,6 +47,7 @@ _RULES: dict[str, Rule] = {
     "DESC": descending,
     "GENERATE_SERIES": series,
     "ILIKE": like,
+    "INCLUDE": _included,
     "LIKE": like,
     "LIMIT": limit,
     "OFFSET": limit,
@@ -43,7 +59,7 @@ _RULES: dict[str, Rule] = {
 }
 _NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
 _CONCERNED = re.compile(
-    rf"/|::|~~|\b(?:all|any|desc|i?like|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
+    rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
 """A text in which this finds nothing means the same in both."""
@@ -83,7 +99,9 @@ def table_edits(sql: str) -> Iterator[Edit]:
 
     pg_dump writes `CHECK (state IN (…))` as `= ANY (ARRAY[…])`, and a column such as `at` without quotes.
     """
-    statement = Statement(sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified})
+    statement = Statement(
+        sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified, "INCLUDE": _included}
+    )
     has_query = statement.kind is StatementKind.CREATE_TABLE and Reader(sql).find(0, "AS") is not None
     if statement.kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and not has_query:
         yield from quoted(statement)

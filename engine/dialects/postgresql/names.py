@@ -24,8 +24,8 @@ def names(statement: Statement) -> Iterator[Edit]:
     for place, text in named(lexemes):
         places.add(place)
         yield Edit(place, place, text, closes=True)
-    begin = _outermost(lexemes)
-    if begin is None or statement.kind is not StatementKind.QUERY:
+    begin = _outermost(lexemes, "SELECT" if statement.kind is StatementKind.QUERY else "RETURNING")
+    if begin is None:
         return
     for first, last in select_items(lexemes, begin + 1):
         if first >= last or lexemes[last - 1].end in places or _is_named(lexemes, first, last):
@@ -48,6 +48,13 @@ def quoted(statement: Statement) -> Iterator[Edit]:
             yield Edit(lexeme.start, lexeme.end, as_name(lexeme))
 
 
+def star(statement: Statement, index: int) -> Iterator[Edit]:
+    """Removes the schema from `schema.table.*`, which DuckDB cannot parse."""
+    lexemes = statement.lexemes
+    if index >= 4 and lexemes[index - 1].text == lexemes[index - 3].text == ".":
+        yield Edit(lexemes[index - 4].start, lexemes[index - 2].start, "")
+
+
 def _is_defined(statement: Statement, index: int) -> bool:
     """Whether a definition of a table has the name of a column at this index."""
     if statement.kind is StatementKind.ALTER:
@@ -59,12 +66,12 @@ def _is_defined(statement: Statement, index: int) -> bool:
     return is_listed and "AS" not in before[: before.index("(")]
 
 
-def _outermost(lexemes: list[Lexeme]) -> int | None:
-    """The index of the first SELECT outside of parentheses, which names the columns; None if there is none."""
+def _outermost(lexemes: list[Lexeme], word: str) -> int | None:
+    """Returns the index of the first SELECT or RETURNING outside of parentheses, which names the columns."""
     depth = 0
     for index, lexeme in enumerate(lexemes):
         depth += (lexeme.text == "(") - (lexeme.text == ")")
-        if depth == 0 and lexeme.upper == "SELECT":
+        if depth == 0 and lexeme.upper == word:
             return index
     return None
 
