@@ -317,6 +317,15 @@ class Expressions:
             return [], inner
         return self._parts(inner, [opening, *self._separators(opening, (",",)), closing]), []
 
+    def _aggregated(self, opening: int) -> tuple[list[Node], list[Node]]:
+        """Returns the arguments of an aggregate without DISTINCT, and the expressions of its ORDER BY."""
+        closing, inner = self._groups[opening]
+        start = opening + (self.word(opening + 1) in ("DISTINCT", "ALL"))
+        end = min(self._separators(opening, ("ORDER",)), default=closing)
+        commas = [at for at in self._separators(opening, (",",)) if at < end]
+        arguments = [node for node in inner if node.first < end]
+        return self._parts(arguments, [start, *commas, end]), inner[len(arguments) :]
+
     def _separators(self, opening: int, words: tuple[str, ...]) -> list[int]:
         """The indexes of these words directly inside a group."""
         found: list[int] = []
@@ -356,7 +365,7 @@ class Expressions:
                 self._node("", opening, closing, [])
             ]
             return self._node("CAST", first, closing + 1, [value], " ".join(self.words[at[0] + 1 : closing]))
-        items, others = self._items(opening)
+        items, others = self._aggregated(opening) if name.endswith("_agg") else self._items(opening)
         last = closing + 1
         while self.word(last) in ("FILTER", "OVER", "WITHIN"):
             last += 2 if self.words[last] == "WITHIN" else 1

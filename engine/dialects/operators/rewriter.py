@@ -25,7 +25,9 @@ from .operand_types import Names, Shape, ask, probe, shape_of
 from .parser import Expressions, Node
 from .rules import RULES, Rule
 
-_ADDITIONS = re.compile(r"@>|<@|#[->]|\?|jsonb|json_each|to_char|date_trunc", re.IGNORECASE)
+_ADDITIONS = re.compile(
+    r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc", re.IGNORECASE
+)
 """A text without any of these needs no rule in DuckDB's dialect."""
 _KINDS = frozenset(
     {
@@ -129,6 +131,7 @@ class _Statement:
         self._values = values
         self.names = Names(context, expressions)
         self._is_postgresql = context.dialect is Dialect.POSTGRESQL
+        self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table
         marks = sorted(
             node.first
@@ -175,8 +178,11 @@ class _Statement:
         sql, pieces = self._expressions.sql, []
         for child in children:
             first, last = self._expressions.span(child)
-            alias = self._aliases.get(last, "") if child.clause == "SELECT" and child in self._changed else ""
+            is_item = child.clause in ("SELECT", "RETURNING") and child in self._changed
+            alias = self._aliases.get(last, "") if is_item else ""
             text = (others.get(child) or self._done[child]).sql
+            if is_item and not alias and text.startswith("CAST("):
+                text = f"({text})"  # The column must not be named after a cast that the user did not write.
             # A translation may begin or end with a word where the user had a symbol.
             pieces += [sql[start:first], f" {text}{alias} " if text != sql[first:last] else text]
             start = last
@@ -189,7 +195,8 @@ class _Statement:
     def _translated(self, node: Node) -> Operand:
         operands = tuple(self._done[one] for one in node.operands)
         plain = self._as_written(node, operands)
-        result = self._by_rules(node, operands) if node.operator in RULES else None
+        has_rules = node.operator in RULES and not self._is_macro(node.operator)
+        result = self._by_rules(node, operands) if has_rules else None
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
         if result is not None and result.extraction is not None:
@@ -198,6 +205,10 @@ class _Statement:
         if result.sql != plain.sql or not self._changed.isdisjoint(node.children):
             self._changed.add(node)
         return result
+
+    def _is_macro(self, operator: str) -> bool:
+        """A user's macro replaces a function that DuckDB lacks."""
+        return operator.endswith("()") and self._has_macro(operator.removesuffix("()"))
 
     def _as_grouped(self, node: Node, value: Operand) -> Operand:
         """A JSON value that may be grouped by must have one translation, which DuckDB can match wherever it stands."""

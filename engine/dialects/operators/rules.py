@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from ...lazy import dataclass
-from . import arrays, datetimes, enums, json_operators, number_formats, texts
+from . import arrays, datetimes, enums, json_conversion, json_operators, number_formats, texts
 from .calls import UNTYPED, Call, Family, Operand, Rewrite
 from .parser import COMPARISONS
 
@@ -47,10 +47,14 @@ def _compare_rows(call: Call) -> str:
     return call.let(operands, template.format)
 
 
-def _cast_extracted(call: Call) -> str | None:
+def _cast_extracted(call: Call) -> Operand | str | None:
     """A number, date or the like out of a JSON document does not depend on its spelling there."""
-    if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")):
-        return None
+    if call.detail == "JSONB" and call.operands[0].declared == "jsonb":
+        return call.operands[0]  # The cast changes nothing, and the next operator may not need the spelling.
+    return None if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")) else _unspelled(call)
+
+
+def _unspelled(call: Call) -> str:
     return call.with_operands([json_operators.unspelled(call.operands[0])])
 
 
@@ -118,6 +122,9 @@ _EQUALITIES = ("=", "<>", "!=", "IN")
 _COMPARING = (*COMPARISONS, "BETWEEN", "IN", "IS DISTINCT FROM", "IS NOT DISTINCT FROM")
 _UNIFYING = ("CASE", "ARRAY", "coalesce()", "greatest()", "least()", "nullif()")
 _EACH = ("jsonb_each()", "jsonb_each_text()", "json_each()", "json_each_text()")
+_BUILDERS = tuple(
+    f"{kind}_{name}()" for kind in ("json", "jsonb") for name in ("build_object", "build_array", "object_agg")
+)
 _JSON, _ARRAY, _ENUM, _DATETIME = (Family.JSON,), (Family.ARRAY,), (Family.ENUM,), (Family.DATETIME,)
 _RULES = (
     Rule(("->", "->>"), json_operators.extract, needs_types=True),
@@ -132,6 +139,13 @@ _RULES = (
     Rule(("#-",), json_operators.delete_path, needs_types=True, is_addition=True),
     Rule(("jsonb_set()",), json_operators.set_path, is_addition=True),
     Rule(_EACH, json_operators.each, is_addition=True),
+    Rule(
+        ("to_json()", "row_to_json()", "array_to_json()"), json_conversion.convert_arguments, needs_types=True
+    ),
+    Rule(("to_jsonb()", *_BUILDERS), json_conversion.convert_arguments, needs_types=True, is_addition=True),
+    Rule(
+        ("json_agg()", "jsonb_agg()"), json_conversion.convert_aggregated, needs_types=True, is_addition=True
+    ),
     Rule(("@>", "<@"), json_operators.contains, _JSON, is_addition=True),
     Rule(_COMPARING, json_operators.compare, _JSON, _is_about_jsonb, is_addition=True),
     Rule(("ORDER",), json_operators.sort_key, _JSON, _is_declared("jsonb")),
@@ -139,6 +153,7 @@ _RULES = (
     Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
     Rule(("CAST",), texts.cast, when=lambda call: texts.is_cast_to_text(call.detail), needs_types=True),
     Rule(("CAST",), _cast_extracted, when=_has_extraction),
+    Rule(("json_typeof()", "jsonb_typeof()"), _unspelled, when=_has_extraction),
     Rule(("||",), arrays.concatenate, _ARRAY),
     Rule(("||",), json_operators.concatenate, _JSON),
     Rule(("||",), texts.concatenate, needs_types=True),
