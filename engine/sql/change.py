@@ -17,6 +17,10 @@ from .lexer import Kind, significant
 from .names import name_at
 from .reader import Piece, Reader, assignments
 
+_AFTER_RELATION = frozenset(
+    ") , CROSS FULL GROUP INNER JOIN LEFT LIMIT NATURAL ON ORDER RIGHT USING WHERE".split()  # noqa: SIM905
+)
+
 
 class Match(StrEnum):
     """Which rows a clause is for: pairs of rows, rows of the source alone, rows of the target alone."""
@@ -257,18 +261,41 @@ _QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES"})
 
 
 def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
-    """The piece without the schema in front of `name.`, so that an alias of that name is meant."""
+    """The piece without the schema in front of `name.`, so that an alias of that name is meant.
+
+    The schema stays in a subquery that reads a table of that name from another schema, which would hide the alias.
+    """
     lexemes = significant(piece.text)
+    hidden = _hidden_by_namesake(Reader(piece.text), schema, name)
     kept: list[Piece] = []
     position = 0
     for index, lexeme in enumerate(lexemes):
         parts = [one.identifier.lower() for one in lexemes[index : index + 4]]
         starts = index == 0 or lexemes[index - 1].text != "."
-        if not starts or parts != [schema.lower(), ".", name.lower(), "."]:
+        if not starts or index in hidden or parts != [schema.lower(), ".", name.lower(), "."]:
             continue
         kept.append(_part(piece, position, lexeme.start))
         position = lexemes[index + 2].start
     return [*kept, _part(piece, position, len(piece.text))]
+
+
+def without_schema(text: str, schema: str, name: str) -> str:
+    """Returns `unqualified` as one text."""
+    return "".join(piece.text for piece in unqualified(Piece(text, None), schema, name))
+
+
+def _hidden_by_namesake(reader: Reader, schema: str, name: str) -> set[int]:
+    """Returns the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
+    hidden: set[int] = set()
+    for at in range(3, reader.end):
+        other, dot, last = (one.identifier.lower() for one in reader.lexemes[at - 2 : at + 1])
+        is_read = (reader.word(at - 3) or reader.symbol(at - 3)) in ("FROM", "JOIN", ",")
+        has_no_alias = (reader.word(at + 1) or reader.symbol(at + 1)) in _AFTER_RELATION
+        if (dot, last) == (".", name.lower()) and other != schema.lower() and is_read and has_no_alias:
+            opening = max((one for one in range(at) if reader.depths[one] < reader.depths[at]), default=None)
+            if opening is not None and reader.word(opening + 1) == "SELECT":
+                hidden.update(range(opening, reader.closing(opening) or reader.end))
+    return hidden
 
 
 def _part(piece: Piece, start: int, end: int) -> Piece:

@@ -9,7 +9,7 @@ import re
 
 from ..lazy import dataclass
 from ..types import quote_identifier
-from .change import parse_change
+from .change import parse_change, without_schema
 from .lexer import Kind
 from .reader import Reader
 from .target import name_of_target
@@ -111,7 +111,8 @@ def as_queries(text: str) -> str:
         if at is not None and name is not None:
             alias = quote_identifier((parts and parts.alias) or name[-1])
             table = ".".join(map(quote_identifier, name))
-            query = f"SELECT {change[reader.lexemes[at].end :]}\nFROM {table} AS {alias}"
+            listed = without_schema(change[reader.lexemes[at].end :], ("main", *name)[-2], name[-1])
+            query = f"SELECT {listed}\nFROM {table} AS {alias}"
         text = text[: one.start] + query + text[one.end :]
     return text
 

@@ -68,6 +68,7 @@ _BY_MESSAGE: tuple[tuple[str, str], ...] = (
     ("42703", r'^Referenced (?:update )?column "?|does not have a column (?:named|with name)'),
     ("42703", r'^Column ".*" (?:does not exist|referenced)'),
     ("42601", r"^table .* has \d+ columns but"),
+    ("42P10", r"^The specified columns as conflict target"),
     ("42803", r"must appear in the GROUP BY clause|^aggregate function"),
     ("42803", r"^(?:WHERE|GROUP BY) clause cannot contain"),
     ("42P20", r"window functions? (?:are not allowed|calls cannot)"),

@@ -21,6 +21,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...shards.definitions import keys_of
+from ...sql.change import without_schema
 from ...sql.constraints import with_columns
 from ...sql.determinism import is_replayable_expression
 from ...sql.insert import ConflictUpdate, InsertParts, parse_conflict
@@ -185,11 +186,14 @@ def _as_merge(
     condition = f" AND ({conflict.condition}\n)" if conflict.condition else ""
     returning = f" RETURNING {conflict.returning}" if conflict.returning else ""
     name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    clauses = (
+        f"WHEN MATCHED{condition} THEN UPDATE SET {conflict.sets}"
+        f" WHEN NOT MATCHED THEN INSERT ({listed}) VALUES ({values}){returning}"
+    )
     return (
         f"{parts.prefix}MERGE INTO {name} AS {alias}"
         f' USING (SELECT excluded FROM {rows} AS excluded) AS "duckraft new" ON {on}'
-        f" WHEN MATCHED{condition} THEN UPDATE SET {conflict.sets}"
-        f" WHEN NOT MATCHED THEN INSERT ({listed}) VALUES ({values}){returning}"
+        f" {without_schema(clauses, table.schema, table.name)}"
     )
 
 

@@ -13,7 +13,7 @@ from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...participants.lookup import participant_of
-from ...sql.change import parse_change
+from ...sql.change import parse_change, without_schema
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_insert
@@ -186,7 +186,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
             tag,
             tuple(one for one in known.get(table.key, ()) if _fires(one, name, columns)),
             on_one("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
-            None if listed is None else listed.text,
+            None if listed is None else without_schema(listed.text, table.schema, table.name),
             (parts and parts.alias) or table.name,
         )
         for table in _tables(gateway, statement)

@@ -7,6 +7,7 @@ its empty stand-in becomes the target.
 from __future__ import annotations
 
 from ....shards.elsewhere import empty_table
+from ....sql.change import without_schema
 from ....sql.classify import StatementKind
 from ....sql.names import folded
 from ....sql.target import find_target
@@ -36,5 +37,6 @@ def bindable(context: Context, sql: str, kind: StatementKind) -> str:
         name, start, end = target
         is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
         if not is_hidden and (grouped := gateway.find_grouped(name)) is not None:
-            return sql[:start] + empty_table(grouped.table) + sql[end:]
+            table = grouped.table
+            return sql[:start] + empty_table(table) + without_schema(sql[end:], table.schema, table.name)
     return sql

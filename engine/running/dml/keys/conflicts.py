@@ -7,21 +7,23 @@ Promises: what PostgreSQL does: rows count in their order, and one that is left 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....catalog.model import Table, UniqueKey
+from ....catalog.model import KeyKind, Table, UniqueKey
 from ....constraints.finder import numbered
-from ....constraints.kept import KeptKeys, Key, key_of
+from ....constraints.kept import KeptKeys, Key, key_of, unique_of
 from ....errors import ProgrammingError
 from ....gateway.composed import Composed
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....participants.interface import Participant
 from ....shards.binding import view_name
-from ....shards.definitions import constraint_called, unique_keys
+from ....shards.definitions import constraint_called, indexes_of, unique_keys
 from ....shards.elsewhere import empty_table
 from ....shards.names import user_table
+from ....sql.change import without_schema
 from ....sql.constraints import IndexClause, index_clause
 from ....sql.insert import InsertParts, parse_conflict, parse_insert
 from ....sql.lexer import significant
@@ -30,13 +32,18 @@ from ....types import quote_identifier
 from ..job import without_returning
 from ..staged_change import staging_table
 
+_NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*[(:]")
+_CASTS_TO_TEXT = [
+    [mark, *kind.split()] for mark in ("::", "as") for kind in ("text", "varchar", "character varying")
+]
+
 
 def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
     """The keys by which rows of an INSERT are in conflict, if duckraft keeps one, or it is named; else none.
 
     Raises ProgrammingError.
     """
-    if not parts.resolves or not (table.unique_keys or "CONSTRAINT" in parts.tail.upper()):
+    if not parts.resolves or not (table.unique_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
     uniques = gateway.shared(KeptKeys).of(table).uniques
     lexemes = significant(parts.tail)
@@ -48,7 +55,9 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
             return [_key_called(gateway, table, named[2].identifier)]
     elif named:
         target = index_clause(parts.tail, named)
-        found = [one for one in uniques if target is not None and _is_meant(one.definition, target)]
+        found = [one for one in uniques if target is not None and _is_meant(table, one.definition, target)]
+        if not found and target is not None and not all(target.columns):
+            return [_indexed_key(gateway, table, target)]
         found = sorted(found, key=lambda one: (one.definition.deferrable, bool(one.definition.condition)))[:1]
     elif not (found := list(uniques)):
         return ()
@@ -81,6 +90,7 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
         return sql
     name = empty_table(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
+    parts = replace(parts, tail=without_schema(parts.tail, table.schema, table.name))
     prefix, conflict = parts.prefix, parse_conflict(parts.tail)
     if conflict is not None:
         update = (
@@ -147,17 +157,45 @@ def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
     return key_of(gateway, table, found.columns)
 
 
-def _is_meant(key: UniqueKey, target: IndexClause) -> bool:
-    """Whether the target of an ON CONFLICT names a key; a partial one with its condition."""
-    if key.condition and _bare(key.condition) != _bare(target.condition):
-        return False
-    return set(map(_bare, key.parts)) == set(map(_bare, target.parts))
-
-
-def _bare(expression: str) -> tuple[str, ...]:
-    """What is the same of an expression however its names are quoted, and wherever it has parentheses."""
-    return tuple(
-        one.text if one.string is not None else one.identifier.lower()
-        for one in significant(expression)
-        if one.text not in ("(", ")")
+def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
+    """Returns the unique index on expressions that DuckDB keeps for a target. Raises ProgrammingError."""
+    with gateway.asking(about_rows=False) as connection:
+        indexes = [index for index in indexes_of(connection, table) if index.is_unique]
+    for index in indexes:
+        if (clause := index_clause(index.sql, significant(index.sql))) is not None:
+            key = UniqueKey(index.name, KeyKind.INDEX, clause.columns, clause.parts)
+            if _is_meant(table, key, target):
+                return unique_of(gateway, table, key).key
+    raise ProgrammingError(
+        "there is no unique or exclusion constraint matching the ON CONFLICT specification",
+        sqlstate="42P10",
+        hint=f'Use the columns, expressions and condition of a unique index on "{table.name}".',
     )
+
+
+def _is_meant(table: Table, key: UniqueKey, target: IndexClause) -> bool:
+    """Whether the target of an ON CONFLICT names a key; a partial one with its condition."""
+    if key.condition and _bare(table, key.condition) != _bare(table, target.condition):
+        return False
+    return {_bare(table, one) for one in key.parts} == {_bare(table, one) for one in target.parts}
+
+
+def _bare(table: Table, expression: str) -> tuple[str, ...]:
+    """Returns the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
+
+    pg_dump writes such a cast for each use of a varchar column.
+    """
+    strings = {one.name.lower() for one in table.columns if one.type == "VARCHAR"}
+    words: list[str] = []
+    for one in significant(expression):
+        if one.text == "." and words[-1:] in ([table.name.lower()], [table.schema.lower()]):
+            words.pop()
+        elif one.text not in ("(", ")"):
+            words.append(one.text if one.string is not None else one.identifier.lower())
+        for cast in _CASTS_TO_TEXT:
+            at = len(words) - len(cast) - 1
+            if at >= 0 and words[at + 1 :] == cast and (words[at] in strings or words[at].endswith("'")):
+                del words[at + 1 :]
+                if cast[0] == "as" and words[at - 1] == "cast":
+                    del words[at - 1]
+    return tuple(words)

@@ -68,3 +68,37 @@ def test_it_can_be_described_and_prepared(session: Session, prefix: str) -> None
     session.execute(f"PREPARE upsert AS {sql}")
     session.execute("EXECUTE upsert (5, 'x', 3, 0)")
     assert rows(session, "FROM t") == [(1, "x", 3)]
+
+
+def test_a_column_may_be_qualified_by_its_schema(session: Session) -> None:
+    upsert = "INSERT INTO main.t VALUES (2, 'x', 0) ON CONFLICT (b) DO UPDATE SET n = main.t.a + 5"
+    assert rows(session, f"{upsert} WHERE main.t.b = 'x' RETURNING main.t.n") == [(6,)]
+    assert rows(session, "WITH w AS (UPDATE main.t SET n = 7 RETURNING main.t.n) FROM w") == [(7,)]
+
+
+def test_a_table_of_the_same_name_does_not_capture_a_qualified_column(session: Session) -> None:
+    session.execute("CREATE SCHEMA other")
+    session.execute("CREATE TABLE other.t AS SELECT 9 AS a")
+    upsert = "INSERT INTO t VALUES (2, 'x', 0) ON CONFLICT (b) DO UPDATE SET n ="
+    assert rows(session, f"{upsert} main.t.a + (SELECT max(other.t.a) FROM other.t) RETURNING n") == [(10,)]
+    assert error_of(session, f"{upsert} (SELECT main.t.a FROM other.t)").sqlstate == "42P01"
+
+
+@pytest.mark.parametrize(
+    ("index", "target"),
+    [
+        ("(lower((b)::text))", "(lower(b))"),
+        ("(lower(b))", "(lower(CAST(u.b AS VARCHAR)))"),
+        ("(n) WHERE ((b)::text = 'x'::text)", "(n) WHERE b = 'x'"),
+        ("(id, lower(b))", "(lower(b), id)"),
+    ],
+)
+def test_a_target_finds_its_index_however_it_is_spelled(session: Session, index: str, target: str) -> None:
+    session.execute("CREATE TABLE u (id INT, b VARCHAR, n INT) SHARD BY HASH (id)")
+    session.execute(f"CREATE UNIQUE INDEX one ON u {index}")
+    insert = "INSERT INTO u VALUES (1, 'x', 0) ON CONFLICT"
+    session.execute(f"{insert} {target} DO NOTHING")
+    assert rows(session, f"{insert} {target} DO UPDATE SET n = 5 RETURNING n") == [(5,)]
+    assert [
+        error_of(session, f"{insert} {other} DO NOTHING").sqlstate for other in ("(upper(b))", "(b)")
+    ] == ["42P10"] * 2
