@@ -41,7 +41,8 @@ from ..context import Context
 from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
 from .constraint_names import names_after
-from .declaring import with_declared
+from .conversions import with_checked_conversion
+from .declaring import declared_enums, with_declared, with_enum_names
 from .distributed_tables import alter_in_groups
 from .filled import filled_column
 from .foreign_keys import keys_to
@@ -160,8 +161,9 @@ def _alter_shards(
         if columns != table.columns:
             gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
         return
+    checked = with_checked_conversion(gateway, connections, table, sql, rest)
     statements = {
-        home: [_on_shard(gateway, sql, table, number)] for number, home in enumerate(table.placements)
+        home: [_on_shard(gateway, checked, table, number)] for number, home in enumerate(table.placements)
     }
     if (name := renamed_table(rest)) is not None:
         _rename_table(gateway, connections, table, name, statements)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 
 from ...catalog.model import Table
 from ...gateway.composed import at_position
@@ -44,7 +45,7 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
     behind = at + 2 + (words[at + 1 : at + 2] == ["COLUMN"])
     if words[at : at + 1] == ["ALTER"] and "TYPE" in words[behind : behind + 3] and "USING" in words[at:]:
         kind, using = lexemes[words.index("TYPE", behind)], lexemes[words.index("USING", at)]
-        is_volatile = _differs_by_copy(context, table, sql[using.end :])
+        is_volatile = _differs_by_copy(context, table, sql[using.end :]) or _calls_error(sql[using.end :])
         return partial(_retype, context, table, sql, kind, using) if is_volatile else None
     if words[at : at + 1] != ["ADD"] or "DEFAULT" not in words[at:]:
         return None
@@ -89,6 +90,11 @@ def _differs_by_copy(context: Context, table: Table, expression: str) -> bool:
         expression
     )
     return table.is_distributed and table.is_reference and is_volatile
+
+
+def _calls_error(expression: str) -> bool:
+    """TRY does not accept such an expression, so `conversions.py` cannot keep it away from deleted rows."""
+    return any(one.upper == "ERROR" and then.text == "(" for one, then in pairwise(significant(expression)))
 
 
 def _retype(context: Context, table: Table, sql: str, kind: Lexeme, using: Lexeme) -> Result:

@@ -32,7 +32,7 @@ from ..dml.volatility import unsteady_call
 from .added_unique import item_added
 
 _REFUSED = re.compile(
-    r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option",
+    r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option|^TRY can",
     re.IGNORECASE,
 )
 _BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
