@@ -26,11 +26,13 @@ class Column:
     """A column of a table or of a result: its name and its DuckDB type as DESCRIBE prints it.
 
     declared: what PostgreSQL's clients are told of a table's column, where DuckDB's type says less: `varchar(50)`.
+    enum: the folded schema and name of the enum that a table's column was declared with. DuckDB keeps only the labels.
     """
 
     name: str
     type: str
     declared: str = ""
+    enum: tuple[str, ...] = ()
 
 
 def quote_identifier(name: str) -> str:

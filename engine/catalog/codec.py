@@ -328,12 +328,14 @@ def _foreign_key_from_json(value: Any) -> ForeignKey:
 
 def _column_to_json(column: Column) -> dict[str, Any]:
     declared = {"declared": column.declared} if column.declared else {}
-    return {"name": column.name, "type": column.type, **declared}
+    enum = {"enum": list(column.enum)} if column.enum else {}
+    return {"name": column.name, "type": column.type, **declared, **enum}
 
 
 def _column_from_json(value: Any) -> Column:
     name, kind = _field(value, "name", str), _field(value, "type", str)
-    return Column(name, kind, _field(value, "declared", str) if "declared" in value else "")
+    declared = _field(value, "declared", str) if "declared" in value else ""
+    return Column(name, kind, declared, _items(value, "enum", str) if "enum" in value else ())
 
 
 def _shard_to_json(shard: Shard) -> dict[str, Any]:

@@ -31,7 +31,8 @@ from .uncommitted import committed_options
 FORMAT = 5
 """The format this program writes; it reads this one and those before it. 2 brought sequences and comments, 3 the logs
 of the shards: a directory whose catalog says less has none. 4 brought roles, 5 the rules of alerts and what clusters
-need: earlier programs must not open a database and lose them. So every new field needs a new format."""
+need: earlier programs must not open a database and lose them. So every new field needs a new format, unless
+losing it is harmless, as with `Column.enum`."""
 
 FORMAT_WITH_PREPARED = 6
 """That of a database in which transactions were prepared by name: earlier programs would not keep their locks."""

@@ -88,8 +88,8 @@ def added_later(table: Table) -> list[str]:
     return found
 
 
-def whole_text(table: Table, key: ForeignKey) -> str:
-    """A foreign key with all that is said of it."""
+def whole_text(table: Table | None, key: ForeignKey) -> str:
+    """A foreign key with all that is said of it. Without the table that has it, its parent always has a schema."""
     options = "".join(
         f" ON {event} {action}"
         for event, action in (("DELETE", key.on_delete), ("UPDATE", key.on_update))
@@ -107,10 +107,12 @@ def _is_alone(table: Table, key: UniqueKey) -> bool:
     )
 
 
-def _plain_text(table: Table, key: ForeignKey, written: Callable[[str], str] = quote_identifier) -> str:
+def _plain_text(
+    table: Table | None, key: ForeignKey, written: Callable[[str], str] = quote_identifier
+) -> str:
     """A foreign key as DuckDB writes it."""
     schema, name = map(written, key.parent)
-    parent = name if key.parent_key[0] == table.key[0] else f"{schema}.{name}"
+    parent = name if table is not None and key.parent_key[0] == table.key[0] else f"{schema}.{name}"
     return f"FOREIGN KEY ({_listed(key.columns, written)}) REFERENCES {parent}({_listed(key.parent_columns, written)})"
 
 

@@ -16,6 +16,7 @@ from ..participants.markers import HANDOVER, HAS_WAITERS, REQUEST, is_coordinato
 from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
+from ..sql.enums import parse_alter_type
 from ..sql.isolation import Isolation
 from ..sql.locking import may_lock_rows
 from ..sql.statement import Statement
@@ -147,6 +148,10 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
 
 def _run_taking_away(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run what may drop or rename something, on which a view or the session's search path may depend."""
+    if statement.kind is StatementKind.ALTER and (altered := parse_alter_type(statement.text)) is not None:
+        from .enums.statement import alter_type  # Late: it is slow to load, and rare.
+
+        return alter_type(context, *altered)
     run_it = partial(_run_anywhere, context, statement, parameters)
     result = dependencies.guarded(context, statement, run_it) if dependencies.are_kept(context) else run_it()
     if context.search_path is not None and statement.kind is StatementKind.DROP:

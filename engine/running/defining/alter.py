@@ -32,7 +32,7 @@ from ...shards.shapes import shape_on
 from ...sql.clauses import parse_replication
 from ...sql.declared_types import as_duckdb
 from ...sql.lexer import Lexeme, significant
-from ...sql.names import name_at
+from ...sql.names import folded, name_at
 from ...sql.sequences import draws, on_shards
 from ...sql.target import find_target, name_of_target, start_of_target
 from ...storage import duck
@@ -91,11 +91,15 @@ def alter(context: Context, sql: str) -> Result:
     ):
         return Result((), "ALTER TABLE")
     table = gateway.catalog.table_of(table.key)
+    if _keeps_labels(gateway, table, text, rest):
+        _record_enum_name(gateway, table, text)
+        return Result((), "ALTER TABLE")
     text, keys = _checked(context, table, sql if table.is_distributed else text)
     if table.is_distributed:
         _alter_groups(context, table, text, keys)
     else:
         _alter_shards(context, table, text, keys, declared)
+    _record_enum_name(gateway, table, text)
     for index in keys.partial_indexes(table):
         drop_index(
             context, f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(index)}"
@@ -132,6 +136,21 @@ def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys
         check_name(context.gateway, table.schema, name, or_replace=False)
     _check_draws(context.connections, sql, rest)
     return sql, keys
+
+
+def _keeps_labels(gateway: Gateway, table: Table, sql: str, rest: list[Lexeme]) -> bool:
+    """Returns whether an ALTER TABLE gives a column an enum with the labels that it has, so that no shard changes."""
+    words = [lexeme.upper for lexeme in rest]
+    types = {(name, kind) for name, (_, kind) in declared_enums(gateway, sql).items()}
+    is_same = any((folded(column.name), column.type) in types for column in table.columns)
+    return is_same and words[0] == "ALTER" and "USING" not in words
+
+
+def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
+    if (now := gateway.catalog.listed_table(*table.key)) is not None:
+        columns = with_enum_names(gateway, now.columns, sql)
+        if columns != now.columns:
+            gateway.views.publish(gateway.catalog.with_table(replace(now, columns=columns)))
 
 
 def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
@@ -273,9 +292,10 @@ def with_columns(
     types = {column.name.lower(): column.type for column in columns}
     for key in strategy.key:
         kind = types.get(key.name.lower(), "")
-        if kind != key.type and not {kind, key.type} <= INTEGER_TYPES:
+        are_enums = all(one.startswith("ENUM(") and one.endswith(")") for one in (kind, key.type))
+        if kind != key.type and not (are_enums or {kind, key.type} <= INTEGER_TYPES):
             raise _cannot_change_key(table, key.name)
-        if kind != key.type:  # An integer has the same shard, however wide it is.
+        if kind != key.type:  # The shard depends only on an integer's value or an enum's label.
             strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
     kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
     return replace(table, columns=columns, primary_key=primary_key or kept, strategy=strategy)
@@ -298,7 +318,7 @@ def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) 
 
 
 def _only_widens(table: Table, name: str, rest: list[Lexeme]) -> bool:
-    """Whether an ALTER … TYPE of a column of integers leaves their values: it has no USING but one that casts them."""
+    """Whether an ALTER … TYPE of an integer or enum column keeps its values: it has no USING but a cast."""
     at = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
     using = [lexeme.identifier.lower() for lexeme in rest[at + 1 :]]
     is_cast = using in ([], [name]) or (
@@ -308,7 +328,10 @@ def _only_widens(table: Table, name: str, rest: list[Lexeme]) -> bool:
     return (
         is_cast
         and may_be_integer
-        and any(key.name.lower() == name and key.type in INTEGER_TYPES for key in table.strategy.key)
+        and any(
+            key.name.lower() == name and (key.type in INTEGER_TYPES or key.type.startswith("ENUM("))
+            for key in table.strategy.key
+        )
     )
 
 

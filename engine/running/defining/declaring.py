@@ -5,8 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import takewhile
 
 from ...gateway.gateway import Gateway
+from ...sql.declared_types import typed_columns
+from ...sql.enums import enum_sql, labels_in
+from ...sql.lexer import significant
 from ...sql.names import folded, name_at
 from ...sql.reader import Reader
 from ...types import Column
@@ -32,9 +36,35 @@ def with_declared(
     for column in columns:
         name = folded(column.name)
         old = known.get(name)
-        kept = old.declared if old is not None and old.type == column.type else ""
-        told.append(replace(column, declared=(declared or {}).get(name, kept)))
+        kept = old if old is not None and old.type == column.type else Column(column.name, column.type)
+        told.append(replace(column, declared=(declared or {}).get(name, kept.declared), enum=kept.enum))
     return tuple(told)
+
+
+def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tuple[Column, ...]:
+    """Returns the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
+    enums = declared_enums(gateway, sql)
+    return tuple(
+        replace(one, enum=found[0])
+        if (found := enums.get(folded(one.name))) and found[1] == one.type
+        else one
+        for one in columns
+    )
+
+
+def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str], str]]:
+    """Returns the key of the enum and DuckDB's type for each column that DDL gives an enum or an array of one."""
+    types = {one.key[1:]: one.sql for one in gateway.catalog.definitions if one.kind == "TYPE"}
+    lexemes = significant(sql) if types else []
+    found = {}
+    for column, start in typed_columns(lexemes):
+        name, end = name_at(lexemes, start) or (("",), start)
+        schema, last = gateway.schema_and_name(name)
+        key = schema.lower(), last.lower()
+        if key in types and (labels := labels_in(types[key])) is not None:
+            brackets = "".join(takewhile(("[", "]").__contains__, (one.text for one in lexemes[end:])))
+            found[folded(column)] = key, enum_sql(labels) + brackets
+    return found
 
 
 def origin_comment(query: str) -> str:

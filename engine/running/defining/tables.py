@@ -45,7 +45,7 @@ from ..dml.job import Load
 from ..dml.load import load
 from ..reading.memory import room_for
 from .constraint_names import some_names
-from .declaring import copied_columns, with_declared
+from .declaring import copied_columns, with_declared, with_enum_names
 from .distributed_tables import given_up
 from .foreign_keys import check_is_not_parent
 from .kept_keys import with_declared_keys, without_keys, without_keys_to
@@ -120,9 +120,8 @@ def planned(
     written, clause = create.columns_sql, create.clause
     create = replace(create, columns_sql=without_timing(written))
     shape = shape_of(connections, create, creation.parameters)
-    shape = replace(
-        shape, columns=with_declared(shape.columns, copied_columns(gateway, create.query), declared)
-    )
+    columns = with_declared(shape.columns, copied_columns(gateway, create.query), declared)
+    shape = replace(shape, columns=with_enum_names(gateway, columns, f"CREATE TABLE t {written}"))
     if clause.is_silent and (connections.prefers_reference or not can_place_rows(create, shape)):
         clause = replace(clause, kind="reference")
     sharded = replace(create, clause=placed(clause, shape))

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from ....sql.lexer import significant
+from ....sql.enums import type_body
 from ....sql.names import name_at
 from ....sql.reader import Reader
 
@@ -33,26 +33,28 @@ class _Known:
         """Those of the catalog in force."""
         catalog, (version, types) = self._gateway.catalog, self._known
         if version != catalog.version:
-            types = {one.key[1:]: _body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}
+            types = {one.key[1:]: type_body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}
             self._known = catalog.version, types
         return types
 
 
-def _body(sql: str) -> str:
-    """What stands behind the AS of a CREATE TYPE, which the catalog has without names of other types."""
-    return sql[next(lexeme.end for lexeme in significant(sql) if lexeme.upper == "AS") :].strip()
-
-
 def written_out(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
     """A statement without names of such types. is_columns: it is the parenthesis of a CREATE TABLE instead."""
-    types, lowered = gateway.shared(_Known).types(), text.lower()
+    return with_types_replaced(gateway, text, gateway.shared(_Known).types(), is_columns=is_columns)
+
+
+def with_types_replaced(
+    gateway: Gateway, text: str, types: _Types, *, is_columns: bool = False, default_schema: str = "main"
+) -> str:
+    """Returns a statement with other SQL for some types. types: that SQL, by their folded schema and name."""
+    lowered = text.lower()
     if not any(name in lowered for _, name in types):
         return text
     reader = Reader(text)
     starts = {*_of_casts(reader), *(_of_columns(reader) if is_columns else _of_alteration(reader))}
     pieces, position = [], 0
     for first, behind, name in sorted(found for start in starts for found in _names_in(reader, start)):
-        schema, last = gateway.schema_and_name(name)
+        schema, last = gateway.schema_and_name(name if name[1:] else (default_schema, *name))
         if (body := types.get((schema.lower(), last.lower()))) is not None:
             pieces += [text[position : reader.lexemes[first].start], body]
             position = reader.lexemes[behind - 1].end
