@@ -1,5 +1,6 @@
 """Types that DuckDB lacks, in DDL: `inet`, composite types and the like become text, a domain its base type.
 
+A numeric with more than 38 digits becomes a narrower one.
 So a dump of a PostgreSQL application loads with all its rows.
 Promises: each substitution is reported as a warning that says what is lost. A dump hides mere notices.
 Leaves to others: casts to such types (`duckraft.engine.dialects.additions.missing_types`).
@@ -16,7 +17,7 @@ from duckraft.engine.dialects.operands import behind_type
 from duckraft.engine.errors import Notice, NotSupportedError
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import classify
-from duckraft.engine.sql.declared_types import NUMERIC, type_at, typed_columns
+from duckraft.engine.sql.declared_types import DECIMALS, DIGITS, NUMERIC, WrittenType, type_at, typed_columns
 from duckraft.engine.sql.names import name_at
 from duckraft.engine.sql.reader import Reader
 from duckraft.engine.types import Parameters
@@ -115,6 +116,9 @@ def with_substitute_types(state: ClientState, sql: str) -> str:
 
 
 def _edits(state: ClientState, reader: Reader, column: str, start: int) -> Iterator[Edit]:
+    known = type_at(reader.lexemes, start)
+    if known is not None and known.name == "numeric" and known.modifiers[:1] > (DIGITS,):
+        yield _narrowed(state, column, known)
     found = name_at(reader.lexemes, start)
     if found is None:
         return
@@ -135,6 +139,19 @@ def _edits(state: ClientState, reader: Reader, column: str, start: int) -> Itera
         yield Edit(last, stored.end, " " * (stored.end - last))
         detail = "It is not generated, and is NULL unless it is given a value."
     state.tell(_warning(f'column "{column}" of type {name} is stored as text', detail))
+
+
+def _narrowed(state: ClientState, column: str, known: WrittenType) -> Edit:
+    """Replaces a numeric with too many digits, such as Prisma's default, by one that rejects what it cannot store."""
+    scale = (*known.modifiers, 0)[1]
+    kind = f"numeric({DIGITS},{scale})" if scale <= DECIMALS else "numeric"
+    kept = min(scale, DECIMALS)
+    detail = f"Values with more than {DIGITS - kept} digits before the decimal point"
+    detail += f" or {kept} after it are rejected." if kept < scale else " are rejected."
+    state.tell(
+        _warning(f'column "{column}" is stored as {kind}, because {DIGITS} is the maximum precision', detail)
+    )
+    return Edit(known.start, known.end, kind.ljust(known.end - known.start))
 
 
 def _is_missing(state: ClientState, name: str) -> bool:

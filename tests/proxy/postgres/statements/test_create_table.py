@@ -101,9 +101,14 @@ def test_types_hold_what_they_hold_in_postgresql(client: Client) -> None:
     assert client.rows("SELECT f, d, n = 0.00001234, r FROM a") == [(123456789.123, 123456789.123, True, 0.5)]
 
 
-def test_more_digits_than_there_are_are_refused_for_their_column(client: Client) -> None:
-    error = client.error("CREATE TABLE a (id INTEGER, price NUMERIC(40, 2))")
-    assert (error.sqlstate, '"price"' in error.message) == ("0A000", True)
+def test_a_numeric_with_too_many_digits_is_narrowed_with_a_warning(client: Client) -> None:
+    client.run("CREATE TABLE a (id INTEGER, price NUMERIC(40, 2), rate DECIMAL(65,30))")
+    assert [notice.detail for notice in client.state.take_notices()] == [
+        "Values with more than 36 digits before the decimal point are rejected.",
+        "Values with more than 28 digits before the decimal point or 10 after it are rejected.",
+    ]
+    _, price, rate = client.state.session.database.catalog.table("main", "a").columns
+    assert (price.type, rate.declared) == ("DECIMAL(38,2)", "numeric")
 
 
 def test_an_unlogged_table_is_a_table(client: Client) -> None:
