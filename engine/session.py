@@ -24,7 +24,7 @@ from .monitoring.execution import Execution
 from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
 from .results.result import Result
-from .running import dispatch
+from .running import dispatch, last_value, prepared
 from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
@@ -103,6 +103,7 @@ class Session:
         )
         self.context.client = self.client
         self.context.as_meant = self._as_meant
+        self.context.in_duckdb = self._in_duckdb
         self.context.to_bind = self._to_bind
         self.context.subscribe = _subscribe
         self.is_counted = True
@@ -198,6 +199,8 @@ class Session:
             self.context.limits.leave()
         if is_final and sql is given and (execution.is_point or result.tag == "BEGIN"):
             self.cached_plans.learn(sql, self.statement, epoch, has_parameters=bool(parameters))
+        if result.tag == "PREPARE":
+            prepared.note_source(self.context, written, epoch.catalog)
         if not result.streaming:
             execution.rows = max(result.rowcount, result.kept_rows)
             running.end()
@@ -295,9 +298,13 @@ class Session:
             self._reconnection.report_lost_temporaries(sql)
         if self.context.on_commit:
             on_commit.catch_up(self.context)
+        if last_value.PLACEHOLDER in sql:
+            sql = last_value.with_value(self.context, sql)
         resolved = self.resolution(sql)
-        if self._resolver is not None and self.context.prepared:
-            self._resolver.renew_prepared(sql)
+        if self.context.prepared:
+            prepared.translate_again(self.context, sql)
+            if self._resolver is not None:
+                self._resolver.renew_prepared(sql)
         if resolved is None or self._resolver is None:
             return sql, self._run_resolved(sql, parameters, rows)
         with resolved.positions():
@@ -393,10 +400,12 @@ class Session:
         sql = sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
+    def _in_duckdb(self, sql: str) -> str:
+        return sql if (translation := self.translation(sql)) is None else translation.text
+
     def _as_meant(self, sql: str) -> str:
         """A text of the client's in DuckDB's SQL, and the same in every session. Raises errors.Error."""
-        translation = self.translation(sql)
-        sql = sql if translation is None else translation.text
+        sql = self._in_duckdb(sql)
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
     def _begin(self, sql: str, parameters: Parameters) -> Running:

@@ -17,6 +17,7 @@ from ..gateway.home import HOME
 from ..lazy import dataclass
 from ..running.configuring import kept
 from ..running.context import Context
+from ..running.prepared import executed_by
 from ..sql.classify import StatementKind, classify
 from ..sql.dialect import Dialect
 from ..sql.fingerprint import number_parameters
@@ -42,7 +43,6 @@ _REMEMBERED = 256
 _LONG = 4096
 _KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
 _PREPARE = re.compile(r"\s*prepare\s", re.IGNORECASE)
-_EXECUTE = re.compile(r"\s*(?:explain\s[\w\s(),]*?)?execute\s", re.IGNORECASE)
 _TAKES_NAMES = re.compile(r"(?:query|query_table|val)\"?\s*\(", re.IGNORECASE)
 _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
 
@@ -142,14 +142,11 @@ class Resolver:
 
     def renew_prepared(self, sql: str) -> None:
         """Before an EXECUTE: have its statement mean what its names mean now. Raises errors.Error."""
-        prepared = self._context.prepared
-        name = significant(sql[found.end() :][:_LONG])[:1] if (found := _EXECUTE.match(sql)) else []
-        known = prepared.get(name[0].identifier.lower()) if name else None
-        if known is not None:
+        if (known := executed_by(self._context, sql)) is not None:
             written = known.written or known.sql
             resolved = self.resolved(written)
             text = written if resolved is None else resolved.text
-            prepared[known.name.lower()] = replace(known, sql=text, written=written)
+            self._context.prepared[known.name.lower()] = replace(known, sql=text, written=written)
 
     def note_prepared(self, sql: str) -> None:
         """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
     from .prepared import Prepared
+    from .translations import Translated
 
 
 _statement = by_text(Statement)
@@ -81,10 +82,16 @@ class Context:
 
     subscribe: Callable[[Context, Statement, Parameters], Result]
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
+    in_duckdb: Callable[[str], str]
+    """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
     group_ddl: GroupDdl | None = None
     """Set by the coordinator while DDL that affects distributed tables runs."""
+    translated: Translated | None = None
+    """Set during a statement by a caller that can translate it again."""
+    last_drawn: int | None = None
+    """The value that the session drew from a sequence most recently, if that is known (`last_value.py`)."""
     moved_rows: tuple[Transaction | None, RowBuffer] | None = None
     """In a group: the last transaction that has received rows of a move, and its memory for them."""
 

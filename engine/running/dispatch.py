@@ -29,6 +29,7 @@ from . import (
     administering,
     derived_tables,
     fencing,
+    last_value,
     local,
     out_of_memory,
     settings,
@@ -43,6 +44,7 @@ from .permitting import permission
 from .reading import fragments, queries
 from .reading.own_rows import seeing_own
 from .transactions import transact
+from .translations import is_outdated
 
 if TYPE_CHECKING:
     from ..services.cluster import Cluster
@@ -94,6 +96,8 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         while True:
             try:
                 return _attempt(context, statement, parameters)
+            except switches.OutdatedTranslationError:
+                raise
             except switches.MovedError:
                 interruption.go_on()
             except OperationalError as error:
@@ -224,6 +228,8 @@ def _run_in_cluster(
 ) -> Result:
     from .forwarding import forwarding  # Late: an embedded database has no other nodes.
 
+    if not cluster.is_primary:
+        context.last_drawn = None  # It would be outdated if this node became the primary again.
     try:
         if context.gateway.catalog.grouped or context.group_sessions is not None:
             from .distributed.handover import hand_over_for  # Late: few databases have groups.
@@ -271,6 +277,8 @@ def _run_here(context: Context, statement: Statement, parameters: Parameters) ->
 def _run_checked(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run it, if the session's client may."""
     sql = statement.written
+    if is_outdated(context, statement):
+        raise switches.OutdatedTranslationError
     if sql in _OF_NODES and (answer := _answer_node(context, sql, parameters)) is not None:
         return answer
     if (
@@ -309,10 +317,12 @@ def _answer_node(context: Context, sql: str, parameters: Parameters) -> Result |
 def _run_allowed(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.catalog.standby is not None:
         context.gateway.sequences.refuse_draws(statement.written)
+    last_value.before_statement(context, statement.written)
     result = _run(context, statement, parameters)
     is_replica = context.gateway.cluster is not None and not context.gateway.cluster.is_primary
     if not is_replica and context.gateway.sequences.may_draw(statement.written):
         result.before_rows(context.gateway.sequences.settle)
+        return last_value.after_statement(context, statement.written, result)
     return result
 
 

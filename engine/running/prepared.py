@@ -7,15 +7,18 @@ the arguments of EXECUTE apart and works them out.
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from datetime import date
 from typing import Any
 
+from ..catalog.model import Catalog
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway.composed import Composed, at_position, execute
 from ..lazy import dataclass
 from ..results.result import Result
 from ..sql.classify import StatementKind
+from ..sql.dialect import Dialect
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, scan, significant
 from ..sql.locking import without_row_locks
@@ -28,11 +31,14 @@ from ..types import Parameters, quote_string
 from .context import Context
 from .dml.keys.bindable_sql import bindable
 from .reading.row_numbers import with_rowids
+from .translations import has_same_definitions, in_dialect
 
 VARIABLE = "duckraft_prepared"
 """The variable of the session's connection to the gateway from which `duckdb_prepared_statements()` reads."""
 
 _JUDGED, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
+_EXECUTE = re.compile(r"\s*(?:explain\s[\w\s(),]*?)?execute\s", re.IGNORECASE)
+_LONGEST_NAME = 4096
 _QUERIES = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.SHOW_CATALOG, StatementKind.COPY_TO}
 )
@@ -75,6 +81,11 @@ class Prepared:
     result_types: tuple[str, ...] | None
     written: str = ""
     """What `sql` was before a search path said what its names mean; empty if none has."""
+    source: str = ""
+    """The PREPARE statement as the client wrote it."""
+    dialect: Dialect = Dialect.DUCKDB
+    catalog: Catalog | None = None
+    """The catalog that `source` was translated for."""
 
 
 def prepare(context: Context, sql: str) -> Result:
@@ -103,6 +114,33 @@ def prepare(context: Context, sql: str) -> Result:
     context.prepared = {**context.prepared, name.lower(): made}
     _list(context)
     return Result((), "PREPARE")
+
+
+def note_source(context: Context, source: str, catalog: Catalog) -> None:
+    """Records the client's text of the PREPARE that has just run, and the catalog from before its translation."""
+    name = significant(source)[1].identifier.lower()
+    if name in context.prepared:
+        context.prepared[name] = replace(
+            context.prepared[name], source=source, dialect=context.dialect, catalog=catalog
+        )
+
+
+def executed_by(context: Context, sql: str) -> Prepared | None:
+    """Returns the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
+    found = _EXECUTE.match(sql)
+    name = significant(sql[found.end() :][:_LONGEST_NAME])[:1] if found else []
+    return context.prepared.get(name[0].identifier.lower()) if name else None
+
+
+def translate_again(context: Context, sql: str) -> None:
+    """Updates the translation of the statement that an EXECUTE names, if DDL has run since. Raises errors.Error."""
+    known, catalog = executed_by(context, sql), context.gateway.catalog
+    if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
+        return
+    with in_dialect(context, known.dialect):
+        text = Statement(context.in_duckdb(known.source)).text
+    body = number_parameters(text[significant(text)[3].start :])
+    context.prepared[known.name.lower()] = replace(known, sql=body, written="", catalog=catalog)
 
 
 def run_prepared(context: Context, sql: str, parameters: Parameters) -> Result:

@@ -19,6 +19,7 @@ from ..participants.markers import REQUEST
 from ..sql.classify import StatementKind
 from ..storage import interruption
 from ..storage.rows import HANDED_IN
+from .translations import is_outdated
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog, Table
@@ -65,6 +66,10 @@ class MovedError(SerializationError):
         super().__init__("a table was resharded after the statement was planned")
 
 
+class OutdatedTranslationError(MovedError):
+    """The statement has done nothing, and must be translated again before it is retried (`translations.py`)."""
+
+
 def wait(context: Context, statement: Statement) -> int:
     """The number of a layout in which no table of a statement is closed. Raises OperationalError (55006)."""
     ends_at = time.monotonic() + _WAIT_S
@@ -107,7 +112,9 @@ def check(context: Context) -> None:
 
 
 def check_version(context: Context) -> None:
-    """Raise MovedError if the catalog has changed since `fencing.check`, so that the next attempt is refused there."""
+    """Raise MovedError if the catalog has changed since the attempt began, so that the next attempt is refused."""
+    if context.begun is not None and is_outdated(context, context.begun[1]):
+        raise MovedError
     if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
         statement = context.begun[1]
         if statement.kind in ABOUT_ROWS and HANDED_IN not in statement.written:

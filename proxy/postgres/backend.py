@@ -12,12 +12,15 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
 from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.pg_catalog.types import as_in_catalog
 from duckraft.engine.results.result import Result
+from duckraft.engine.running.switches import ABOUT_ROWS, OutdatedTranslationError
+from duckraft.engine.running.translations import Translated
 from duckraft.engine.sql.classify import StatementKind
 from duckraft.engine.sql.listed import with_first_row
 from duckraft.engine.sql.literals import selects_literals
@@ -28,6 +31,7 @@ from duckraft.engine.types import Column
 from ..connection import ConnectionLost
 from ..server import RUN_WHILE_PAUSED, Listening
 from . import cached_series, messages, writer
+from .bounds import named
 from .link import Link
 from .portal import Portal
 from .preparing import (
@@ -318,9 +322,11 @@ class Backend:
             return self._run(prepared, values)
 
     def _run(self, prepared: Prepared, values: list[Any] | None) -> Result:
-        prepared = self._preparer.for_this_run(prepared, values)
-        if prepared.written is not None:
-            prepared.written.check(values or ())
+        while True:
+            with suppress(OutdatedTranslationError):
+                return self._attempt(self._preparer.for_this_run(prepared, values), values)
+
+    def _attempt(self, prepared: Prepared, values: list[Any] | None) -> Result:
         try:
             return self._run_translated(prepared, values)
         except Error as error:
@@ -330,6 +336,8 @@ class Backend:
                 prepared.resolution.relocate(error)
             if prepared.written is not None:
                 raise prepared.written.told(error) from None
+            if prepared.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN):
+                raise named(error) from None
             raise
 
     def _run_translated(self, prepared: Prepared, values: list[Any] | None) -> Result:
@@ -337,10 +345,17 @@ class Backend:
         if prepared.kind is StatementKind.TRANSACTION:
             return self._transact(prepared.sql)
         text = with_digits(prepared.text, values)
-        written = text if prepared.translation is None else prepared.sql
+        is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
+        written = text if is_as_written else prepared.sql
         if own is None and not prepared.is_catalog:
             self._state.uses_tables = self._state.uses_tables or prepared.kind not in DEFINITIONS
-            return self._state.session.execute(text, values, arrow=takes_arrow, written=written)
+            session = self._state.session
+            if prepared.catalog is not None and prepared.kind in ABOUT_ROWS:
+                session.context.translated = Translated(text, prepared.catalog)
+            try:
+                return session.execute(text, values, arrow=takes_arrow, written=written)
+            finally:
+                session.context.translated = None
         if own is None:
             if prepared.has_run:
                 self._state.session.catch_up()
@@ -494,6 +509,7 @@ class Backend:
             self._link.send(writer.parameter_status(name, value))
 
     def _ready(self) -> None:
+        self._preparer.has_caught_up = False
         self._settle()
         self._link.send(writer.ready_for_query(self.status))
         self._link.flush()

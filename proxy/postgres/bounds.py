@@ -1,8 +1,8 @@
 """What a column takes whose type PostgreSQL's clients declared, where DuckDB's would keep less and say nothing.
 
 A NUMERIC without a precision has ten decimals here: a value with more is refused, unless `round_numeric` is on.
-A VARCHAR(50) refuses longer texts. What a statement writes down, and what comes as a parameter or by COPY, is checked
-here; of what it computes, `guarded` has DuckDB do so.
+A VARCHAR(50) refuses longer texts, but cuts off excess blanks. Literals, parameters and the rows of COPY are checked
+here; `guarded` has DuckDB check computed values.
 Promises: a refusal names the column, as 22003 or 22001. Quotients and other floating-point numbers that a statement
 computes are rounded to ten decimals, as long as they keep six digits.
 Leaves to others: finding what is written to which column (`written.py`).
@@ -40,44 +40,59 @@ class Bound:
     length: int = 0
     is_array: bool = False
 
-    def check(self, value: Any) -> None:
-        """Raise DataError for a value that would lose something. What is no number at all is left to DuckDB."""
+    def fits(self, value: Any) -> bool:
+        """Returns whether a value can be stored unchanged. If not, as with excess blanks, it needs `guarded`.
+
+        Raises DataError for a value that would lose something else. What is no number at all is left to DuckDB.
+        """
         if self.is_array:
             if isinstance(value, str):
                 value = [quoted or bare.strip() for quoted, bare in _ELEMENT.findall(value)]
-            for element in value if isinstance(value, list) else ():
-                replace(self, is_array=isinstance(element, list)).check(element)
-            return
+            elements = value if isinstance(value, list) else ()
+            checked = [replace(self, is_array=isinstance(one, list)).fits(one) for one in elements]
+            return all(checked)  # An element that is too long may follow one with excess blanks.
         if self.length:
-            if isinstance(value, str) and len(value) > self.length and len(value.rstrip(" ")) > self.length:
+            if not isinstance(value, str):
+                return value is None or len(str(value)) <= self.length
+            if len(value) > self.length and len(value.rstrip(" ")) > self.length:
                 raise self.refusal(value)
-            return
+            return len(value) <= self.length
         try:
             number = Decimal(str(value))
         except InvalidOperation:
-            return
+            return True
         whole, decimals = digits_of(number)
         if not number.is_finite() or decimals > DECIMALS or whole > DIGITS - DECIMALS:
             raise self.refusal(str(value))
+        return True
 
     def guarded(self, expression: str) -> str:
         """The expression, which raises an error that `named` knows if its value would lose something.
 
-        Elements of arrays that a statement computes are not looked at.
+        It cuts off excess blanks. The elements of an array of numbers are not checked.
         """
         if self.is_array:
-            return expression
+            element = replace(self, is_array=False).guarded("__element")
+            texts = f"list_transform(CAST(({expression}) AS VARCHAR[]), lambda __element: {element})"
+            return texts if self.length else expression
         value = f"({expression})"
         text = f"CAST({value} AS VARCHAR)"
         if self.length:
             failing = f"CAST({self._failing(text, 'BIGINT')} AS VARCHAR)"
-            return f"CASE WHEN length(rtrim({text})) > {self.length} THEN {failing} ELSE {value} END"
+            is_long = f"length(rtrim({text}, ' ')) > {self.length}"
+            return f"CASE WHEN {is_long} THEN {failing} ELSE {self.cut(text)} END"
         number = f"CAST({value} AS DOUBLE)"
         is_approximate = f"typeof({value}) IN ('DOUBLE', 'FLOAT')"
         vanishes = f"abs({number}) < 0.0001 AND CAST(CAST({value} AS {NUMERIC}) AS DOUBLE) <> {number}"
         has_more = f"regexp_matches({text}, '[.][0-9]{{{DECIMALS}}}[0-9]*[1-9]')"
         loses = f"CASE WHEN {is_approximate} THEN {vanishes} ELSE {has_more} END"
         return f"CASE WHEN {loses} THEN {self._failing(text, NUMERIC)} ELSE {value} END"
+
+    def cut(self, expression: str) -> str:
+        """Returns SQL that cuts a string, or each string of an array, to the column's length."""
+        if self.is_array:
+            return f"list_transform({expression}, lambda __element: left(__element, {self.length}))"
+        return f"left({expression}, {self.length})"
 
     def refusal(self, value: str) -> DataError:
         """That a value would lose something."""

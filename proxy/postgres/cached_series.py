@@ -29,13 +29,15 @@ def answer(data: bytes, state: ClientState, portals: dict[str, Portal]) -> bytes
     session, replaced = state.session, portals.get("")
     if prepared.path is not session.context.search_path or (replaced and replaced.result):
         return None
+    if not prepared.is_current(state):
+        return None
     shape = prepared.shapes.get((bind.result_formats, state.has_iso_intervals)) if plan.columns else None
     if plan.columns and (shape is None or shape.encoder.wants_arrow):
         return None
     try:
         values = decoded(bind.values, prepared.types, bind.formats) if bind.values else None
-        if prepared.written is not None:
-            prepared.written.check(values or ())
+        if prepared.written is not None and not prepared.written.fits(values or ()):
+            return None
         if (result := session.try_cached(plan, values)) is None:
             return None
         rows = result.fetchall() if shape else ()

@@ -109,13 +109,14 @@ class Destination:
         table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
         return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
 
-    def check_bounds(self, values: Sequence[Sequence[Any]]) -> None:
-        """Raise DataError for one of these, by column, that would lose something."""
-        for column, given in zip(self.columns, values, strict=True):
-            if (bound := bound_of(column)) is not None:
-                for value in given:
-                    if value is not None:
-                        bound.check(value)
+    def fits(self, values: Sequence[Sequence[Any]]) -> bool:
+        """Returns whether these values, by column, can be stored unchanged. Raises DataError as `Bound.fits` does."""
+        return all(
+            value is None or bound.fits(value)
+            for column, given in zip(self.columns, values, strict=True)
+            if (bound := bound_of(column)) is not None
+            for value in given
+        )
 
 
 def rows_in(sql: str) -> Rows | None:

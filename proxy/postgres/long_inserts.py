@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.errors import Error
 from duckraft.engine.pg_catalog.types import duckdb_type, pg_type
 from duckraft.engine.results.result import Result
 from duckraft.engine.running.dml.pinned_keys import MOST_KEYS
@@ -20,6 +22,7 @@ from duckraft.engine.types import Parameters, quote_identifier
 
 from .inserted_rows import Destination, Rows, Takes, destination_of, rows_in
 from .statements.statement import Statement
+from .written import written
 
 if TYPE_CHECKING:
     from .state import ClientState
@@ -51,11 +54,10 @@ class LongInsert(Statement):
         given = () if parameters is None or isinstance(parameters, Mapping) else parameters
         into = destination_of(self._state.session, self._rows, self._in_duckdb)
         if into is None:
-            return self._state.run(self._sql, parameters)
+            return self._run_as_sql(given)
         values = [[_value(text, given) for text in column] for column in self._rows.values]
-        into.check_bounds(values)
-        if not all(map(_are_certain, into.takes, self._rows.values, values)):
-            return self._state.run(self._sql, parameters)
+        if not into.fits(values) or not all(map(_are_certain, into.takes, self._rows.values, values)):
+            return self._run_as_sql(given)
         texts = [
             pa.array([None if one is None else str(one) for one in column], pa.string()) for column in values
         ]
@@ -64,6 +66,17 @@ class LongInsert(Statement):
         casts = ", ".join(f"CAST({sources[at]} AS {column.type})" for at, column in enumerate(into.columns))
         text = f"{into.head} SELECT {casts} FROM {quote_identifier(HANDED_IN)}"
         return self._state.session.execute(text, rows=rows, written=self._sql)
+
+    def _run_as_sql(self, values: Sequence[Any]) -> Result:
+        """Runs the client's own statement, with the checks that its columns need."""
+        state = self._state
+        check = partial(written, state.session, self._sql, self.kind, rounds=state.rounds_numeric)
+        if (found := check()) is not None and not found.fits(values):
+            found = check(guards_all=True)
+        try:
+            return state.run(self._sql if found is None else found.text, values or None)
+        except Error as error:
+            raise (error if found is None else found.told(error)) from None
 
 
 def find_long_insert(

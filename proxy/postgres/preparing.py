@@ -28,11 +28,14 @@ from duckraft.engine.pg_catalog.types import (
     pg_type,
 )
 from duckraft.engine.running.describing import Described, parameter_count
+from duckraft.engine.running.translations import has_same_definitions, in_dialect
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import NUMERIC
+from duckraft.engine.sql.dialect import Dialect
 from duckraft.engine.sql.explain import parse_explain
 from duckraft.engine.sql.listed import LONG, with_first_row
 from duckraft.engine.sql.literals import selects_literals
+from duckraft.engine.sql.target import name_of_target
 from duckraft.engine.types import Column
 
 from .long_inserts import find_long_insert
@@ -45,6 +48,7 @@ from .values import decode
 from .written import KnownTexts, Written
 
 if TYPE_CHECKING:
+    from duckraft.engine.catalog.model import Catalog
     from duckraft.engine.dialects.translation import Translation
     from duckraft.engine.running.cached_plans import CachedPlan
     from duckraft.engine.sql.search_path import SearchPath
@@ -89,6 +93,9 @@ _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
 """No table has others that inherit from it."""
+_MAY_WRITE = re.compile(
+    r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
+)
 _LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
 """Has the engine leave a list of literals to DuckDB's parser."""
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
@@ -129,6 +136,23 @@ class Prepared:
     path: SearchPath | None = None
     resolution: Translation | None = None
     may_repeat: bool = True
+    declared: tuple[int, ...] = ()
+    """The parameter types that the client gave."""
+    dialect: Dialect = Dialect.DUCKDB
+    catalog: Catalog | None = None
+    """The catalog that it was translated for; None if it depends on none."""
+    session_state: tuple[object, ...] = ()
+    """What else the translation depends on."""
+
+    def is_current(self, state: ClientState) -> bool:
+        """Returns whether translating it again would give the same result, apart from the search path."""
+        if self.catalog is None:
+            return True
+        catalog = state.session.context.gateway.catalog
+        if not has_same_definitions(self.catalog, catalog) or self.session_state != _session_state(state):
+            return False
+        self.catalog = catalog
+        return True
 
     @property
     def query(self) -> str:
@@ -143,36 +167,83 @@ class Preparer:
         self._state = state
         self._is_console = is_console
         self._texts = KnownTexts()
+        self.has_caught_up = False
+        """Whether this node is known to have all DDL that was committed before the current series of messages."""
 
-    def prepare(self, sql: str, declared: Sequence[int], values: Sequence[Any] = ()) -> Prepared:
-        """Look at one statement. values: as for `translated`.
+    def prepare(
+        self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
+    ) -> Prepared:
+        """Look at one statement. values: as for `translated`. guards_all: as for `written`.
 
         Raises errors.Error if parameters are open and it could not run.
         """
         if self._is_console:
             return self._prepare_admin(sql)
         context = self._state.session.context
+        context.in_duckdb = self.in_duckdb
+        self._catch_up(sql)
+        catalog, session_state = context.gateway.catalog, _session_state(self._state)
         path, resolution = context.search_path, self._state.session.resolution(sql, only_names=True)
         with nullcontext() if resolution is None else resolution.positions():
-            prepared = self._prepare(sql if resolution is None else resolution.text, declared, values)
+            text = sql if resolution is None else resolution.text
+            prepared = self._prepare(text, declared, values, guards_all=guards_all)
         prepared.source, prepared.path, prepared.resolution = sql, path, resolution
+        prepared.declared, prepared.dialect = tuple(declared), context.dialect
+        if not (prepared.is_literal or prepared.kind is StatementKind.TRANSACTION):
+            prepared.catalog, prepared.session_state = catalog, session_state
         return prepared
 
-    def renewed(self, prepared: Prepared) -> Prepared:
-        """The statement with what its names mean now: a search path counts when it runs. Raises errors.Error."""
+    def _catch_up(self, sql: str) -> None:
+        """Waits for the primary's DDL before a write that this node translates and the primary runs unchecked.
+
+        Replication groups reject an outdated write themselves, so it need not depend on the metadata group.
+        """
         session = self._state.session
-        if self._is_console or (prepared.path is None and session.context.search_path is None):
+        gateway = session.context.gateway
+        if self.has_caught_up or gateway.cluster is None or gateway.cluster.is_primary:
+            return
+        if _MAY_WRITE.match(sql) and not gateway.find_grouped(name_of_target(sql[:LONG]) or ("",)):
+            session.catch_up()
+            self.has_caught_up = True
+
+    def renewed(self, prepared: Prepared) -> Prepared:
+        """Returns the statement translated for the current definitions and search path. Raises errors.Error."""
+        if self._is_console:
             return prepared
-        if session.resolution(prepared.source, only_names=True) == prepared.resolution:
-            prepared.path = session.context.search_path
+        self._catch_up(prepared.source)
+        if prepared.is_current(self._state) and self._has_same_names(prepared):
             return prepared
-        anew = self.prepare(prepared.source, prepared.types)
+        anew = self._again(prepared, prepared.declared)
+        if anew.types != prepared.types:  # The client encodes its values for the types that it was told.
+            anew = replace(self._again(prepared, prepared.types), types=prepared.types)
         if prepared.described is not None and prepared.described.columns and prepared.own is None:
             self.describe(anew)
             check_columns(prepared, self.known_columns(anew) or ())
         return anew
 
-    def _prepare(self, sql: str, declared: Sequence[int], values: Sequence[Any] = ()) -> Prepared:
+    def _again(
+        self,
+        prepared: Prepared,
+        declared: Sequence[int],
+        values: Sequence[Any] = (),
+        *,
+        guards_all: bool = False,
+    ) -> Prepared:
+        with in_dialect(self._state.session.context, prepared.dialect):
+            return self.prepare(prepared.source, declared, values, guards_all=guards_all)
+
+    def _has_same_names(self, prepared: Prepared) -> bool:
+        session = self._state.session
+        if prepared.path is None and session.context.search_path is None:
+            return True
+        if session.resolution(prepared.source, only_names=True) != prepared.resolution:
+            return False
+        prepared.path = session.context.search_path
+        return True
+
+    def _prepare(
+        self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
+    ) -> Prepared:
         short = with_first_row(sql)
         if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
@@ -203,7 +274,7 @@ class Preparer:
             {str(number): value for number, value in enumerate(values, 1)},
         )
         is_catalog = text is not sql and is_about_catalog(text)
-        bounded = self._texts.written(self._state, text, kind)
+        bounded = self._texts.written(self._state, text, kind, guards_all=guards_all)
         if bounded is not None:
             text = bounded.text
         translation = self._state.session.translation(text)
@@ -226,10 +297,17 @@ class Preparer:
         )
 
     def for_this_run(self, prepared: Prepared, values: Sequence[Any] | None) -> Prepared:
-        """A statement, looked at anew if its text depends on values or on temporary tables. Raises errors.Error."""
+        """Returns the statement to run for these values, which are checked against their columns.
+
+        Raises errors.Error.
+        """
+        if not prepared.is_current(self._state):
+            prepared = self.renewed(prepared)
+        if values and prepared.written is not None and not prepared.written.fits(values):
+            return self._again(prepared, prepared.types, values, guards_all=True)
         is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
         if is_of_session or (values and prepared.own is None and goes_by_values(prepared.sql)):
-            return self.prepare(prepared.source, prepared.types, values or ())
+            return self._again(prepared, prepared.types, values or ())
         return prepared
 
     def in_duckdb(self, sql: str) -> str:
@@ -305,6 +383,12 @@ class Preparer:
         declared = [duckdb_type(oid) for oid in prepared.types]
         prepared.described = self._state.session.describe(prepared.text, declared)
         prepared.text = prepared.described.sql
+
+
+def _session_state(state: ClientState) -> tuple[object, ...]:
+    """Returns what a translation depends on in the session. Temporary tables are not in the catalog."""
+    context = state.session.context
+    return state.rounds_numeric, context.temporaries and context.gateway.names_epoch
 
 
 def _without_defaults(sql: str) -> str:

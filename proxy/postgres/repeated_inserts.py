@@ -51,10 +51,17 @@ def insert_ahead(
     del runs[max(len(runs) - (len(runs) + 1) % MOST_ROWS, 0) :]
     if not runs:
         return 0
+    rows = [values, *(row for row, _ in runs)]
+    try:
+        prepared.may_repeat = into.fits(list(zip(*rows, strict=True)))
+    except DataError:
+        prepared.may_repeat = False
+    if not prepared.may_repeat:
+        return 0
     session = state.session
     session.execute(f"SAVEPOINT {_SAVEPOINT}")
     try:
-        _insert(state, prepared, into, [values, *(row for row, _ in runs)])
+        _insert(state, prepared, into, rows)
     except (DataError, IntegrityError):
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
         prepared.may_repeat = False
@@ -108,7 +115,6 @@ def _fit(into: Destination, values: Sequence[Any]) -> bool:
 
 
 def _insert(state: ClientState, prepared: Prepared, into: Destination, rows: Sequence[Sequence[Any]]) -> None:
-    into.check_bounds(list(zip(*rows, strict=True)))
     numbers = count(1)
     marks = (", ".join(f"${next(numbers)}" for _ in into.columns) for _ in range(MOST_ROWS))
     text = f"{into.head} VALUES ({'), ('.join(marks)})"

@@ -23,14 +23,16 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.running.describing import parameter_count
 from duckraft.engine.session import Session
 from duckraft.engine.sql.change import parse_change
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of, numeric_for
+from duckraft.engine.sql.explain import parse_explain
 from duckraft.engine.sql.insert import InsertParts, parse_insert
 from duckraft.engine.sql.lexer import Kind, Lexeme, significant
 from duckraft.engine.sql.names import folded, name_at
 from duckraft.engine.sql.reader import Piece, Reader, assignments
+from duckraft.engine.sql.within import changes_within
 from duckraft.engine.storage import duck
-from duckraft.engine.types import Column, quote_identifier
+from duckraft.engine.types import Column, quote_identifier, quote_string
 
 from .bounds import Bound, bound_of, named
 
@@ -68,11 +70,12 @@ class Written:
     is_guarded: bool
     parameters: list[tuple[int, Bound]] = field(default_factory=list)
 
-    def check(self, values: Sequence[Any]) -> None:
-        """Raise DataError for a value of a parameter that would lose something."""
+    def fits(self, values: Sequence[Any]) -> bool:
+        """Returns whether all parameters fit, as in `Bound.fits`. If not, the statement needs `guards_all`."""
         for number, bound in self.parameters:
-            if number < len(values) and values[number] is not None:
-                bound.check(values[number])
+            if number < len(values) and values[number] is not None and not bound.fits(values[number]):
+                return False
+        return True
 
     def told(self, error: Error) -> Error:
         """The error of the statement as the client is told of it."""
@@ -85,15 +88,20 @@ class KnownTexts:
     """What was found in the texts of one client, which prepares the same ones again and again."""
 
     def __init__(self) -> None:
-        self._version = (-1, False)
+        self._version: tuple[object, ...] = ()
         self._found: dict[str, Written] = {}
 
-    def written(self, state: ClientState, sql: str, kind: StatementKind) -> Written | None:
+    def written(
+        self, state: ClientState, sql: str, kind: StatementKind, *, guards_all: bool = False
+    ) -> Written | None:
         """As the function of this name, which is asked again when definitions or `round_numeric` have changed."""
-        if kind not in _WRITES:
+        if kind not in _WRITES and not _nested_writes(sql, kind):
             return None
         session, rounds = state.session, state.rounds_numeric
-        version = (session.context.gateway.catalog.version, rounds)
+        if guards_all:
+            return written(session, sql, kind, rounds=rounds, guards_all=True)
+        gateway = session.context.gateway
+        version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
         if self._version != version or len(self._found) >= _REMEMBERED_TEXTS:
             self._version, self._found = version, {}
         if sql in self._found:
@@ -104,11 +112,42 @@ class KnownTexts:
         return found
 
 
-def written(session: Session, sql: str, kind: StatementKind, *, rounds: bool = False) -> Written | None:
+def written(
+    session: Session, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
+) -> Written | None:
     """What a statement writes into such columns; None if that is nothing that must be looked at.
 
-    rounds: as in `bound_of`. Raises DataError for a literal that would lose something.
+    rounds: as in `bound_of`. guards_all: parameters get guards too, instead of being checked by `Written.fits`.
+    Raises DataError for a literal that would lose something.
     """
+    guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
+    text, parameters = sql, []
+    for start, end in reversed(_nested_writes(sql, kind)):
+        inner = sql[start:end]
+        if found := written(session, inner, classify(inner).kind, rounds=rounds, guards_all=guards_all):
+            text = text[:start] + found.text + text[end:]
+            parameters += found.parameters
+    if kind in _WRITES and (found := _of_write(session, text, kind, rounds=rounds, guards_all=guards_all)):
+        return Written(found.text, found.text != sql, parameters + found.parameters)
+    return Written(text, text != sql, parameters) if parameters or text != sql else None
+
+
+def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
+    """Returns the spans of the statements that may write inside a PREPARE, an EXPLAIN ANALYZE or a WITH."""
+    if kind is StatementKind.PREPARED:
+        reader = Reader(sql)
+        body = reader.piece(3, reader.end) if reader.word(0) == "PREPARE" else None
+        return [] if body is None or body.offset is None else [(body.offset, len(sql))]
+    if kind is StatementKind.EXPLAIN:
+        explain = parse_explain(sql)
+        return [(explain.body_start, len(sql))] if explain.analyze else []
+    may_have_with = kind in _WRITES or kind in (StatementKind.ROW_LOCKS, StatementKind.DELETE)
+    return [(one.start, one.end) for one in changes_within(sql) if one.is_at_top] if may_have_with else []
+
+
+def _of_write(
+    session: Session, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
+) -> Written | None:
     target = _target(session, sql)
     if target is None:
         return None
@@ -123,7 +162,7 @@ def written(session: Session, sql: str, kind: StatementKind, *, rounds: bool = F
     has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
     if not has_exponents and (not bounds or _is_plain(sql, bounds)):
         return None
-    return _Writing(session, sql, target, bounds).result(kind)
+    return _Writing(session, sql, target, bounds, guards_all=guards_all).result(kind)
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +209,8 @@ def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
     if values is None or _UNCERTAIN.search(sql, values.end()) is not None:
         return False
     shortest = min((bound.length for bound in bounds.values() if bound.length), default=0)
-    return not shortest or re.search(rf"'[^']{{{shortest + 1}}}", sql) is None
+    too_long = rf"'(?:[^']|''){{{shortest + 1}}}|[-\d.]{{{shortest + 1}}}"
+    return not shortest or re.search(too_long, sql) is None
 
 
 def with_digits(text: str, values: Sequence[Any] | None) -> str:
@@ -191,7 +231,10 @@ def with_digits(text: str, values: Sequence[Any] | None) -> str:
 class _Writing:
     """One statement, while it is looked at."""
 
-    def __init__(self, session: Session, sql: str, target: _Target, bounds: dict[str, Bound]) -> None:
+    def __init__(
+        self, session: Session, sql: str, target: _Target, bounds: dict[str, Bound], *, guards_all: bool
+    ) -> None:
+        self._guards_all = guards_all
         self._session = session
         self._sql = sql
         self._target = target
@@ -286,30 +329,41 @@ class _Writing:
     def _one(self, bound: Bound, text: str, start: int) -> None:
         """A value for such a column."""
         lexemes = significant(text)
-        if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
-            self._elements(bound, lexemes)
-            return
-        sign = lexemes[0].text if lexemes[0].text in ("-", "+") else ""
-        value, behind = lexemes[len(sign)], lexemes[len(sign) + 1 :]
-        is_alone = not behind or (behind[0].text == "::" and not _symbols(behind[1:]))
-        if is_alone and any(lexeme.text == "(" for lexeme in behind) and not text.endswith(NUMERIC):
-            return  # It is rounded on purpose.
-        if is_alone and value.kind is Kind.PARAMETER and value.text[1:].isdecimal():
-            self._parameters.append((int(value.text[1:]) - 1, bound))
-        elif is_alone and value.kind is Kind.NUMBER:
-            bound.check(value.text)
-        elif is_alone and value.kind is Kind.STRING and value.text[0] == "'":
-            bound.check(value.text[1:-1].replace("''", "'"))
-        elif not (is_alone and value.upper in ("NULL", "DEFAULT")) and not self._is_harmless(bound, lexemes):
+        if not self._is_checked(bound, text, lexemes, start):
             self._edits.append(Edit(start, start + len(text), bound.guarded(text)))
 
-    def _elements(self, bound: Bound, lexemes: list[Lexeme]) -> None:
-        """An array for such a column: what a statement computes for it is not looked at."""
+    def _is_checked(self, bound: Bound, text: str, lexemes: list[Lexeme], start: int) -> bool:
+        """Checks a value or notes its parameters, if that is possible. Returns False if it needs a guard."""
+        if self._guards_all and any(lexeme.kind is Kind.PARAMETER for lexeme in lexemes):
+            return False
+        if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
+            return self._elements_fit(bound, lexemes)
+        sign = lexemes[0].text if lexemes[0].text in ("-", "+") else ""
+        value, behind = lexemes[len(sign)], lexemes[len(sign) + 1 :]
+        if behind and (behind[0].text != "::" or _symbols(behind[1:])):
+            return self._is_harmless(bound, lexemes)
+        if any(lexeme.text == "(" for lexeme in behind) and not text.endswith(NUMERIC):
+            return _is_cut_by(behind, bound)
+        if value.kind is Kind.PARAMETER and value.text[1:].isdecimal():
+            self._parameters.append((int(value.text[1:]) - 1, bound))
+        elif value.kind is Kind.NUMBER:
+            return bound.fits(sign + value.text)
+        elif value.kind is Kind.STRING and value.text[0] == "'":
+            if not bound.fits(literal := value.text[1:-1].replace("''", "'")):
+                cut = quote_string(literal[: bound.length])  # A literal key still selects its shard.
+                self._edits.append(Edit(start + value.start, start + value.end, cut))
+        else:
+            return value.upper in ("NULL", "DEFAULT") or self._is_harmless(bound, lexemes)
+        return True
+
+    def _elements_fit(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
+        """Checks the elements of an array of literals. Returns False if the array needs a guard."""
         end = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "::"), len(lexemes))
         values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _OF_ARRAYS]
         if all(lexeme.kind in (Kind.NUMBER, Kind.STRING) for lexeme in values):
             texts = [lexeme.text if lexeme.string is None else lexeme.string for lexeme in values]
-            bound.check(texts[0] if lexemes[0].kind is Kind.STRING else texts)
+            return bound.fits(texts[0] if lexemes[0].kind is Kind.STRING else texts)
+        return not bound.length
 
     def _is_harmless(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
         """Whether a sum has no more decimals than its parts, which have few. Parameters in it are noted."""
@@ -322,7 +376,7 @@ class _Writing:
             return False
         for lexeme in lexemes:
             if lexeme.kind is Kind.NUMBER:
-                bound.check(lexeme.text)
+                bound.fits(lexeme.text)
             elif lexeme.kind is Kind.PARAMETER and lexeme.text[1:].isdecimal():
                 self._parameters.append((int(lexeme.text[1:]) - 1, bound))
         return True
@@ -345,6 +399,12 @@ class _Writing:
 
 def _is_decimal(column: Column) -> bool:
     return column.type.startswith("DECIMAL(")
+
+
+def _is_cut_by(cast: Sequence[Lexeme], bound: Bound) -> bool:
+    """Returns whether a cast with modifiers makes a value fit: it rounds on purpose, or its length is short enough."""
+    lengths = (int(lexeme.text) for lexeme in cast if lexeme.text.isdecimal())
+    return not bound.length or next(lengths, 0) <= bound.length
 
 
 def _symbols(lexemes: Sequence[Lexeme]) -> set[str]:

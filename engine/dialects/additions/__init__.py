@@ -16,10 +16,12 @@ from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ...running.context import Context
 from ...services.databases import MAIN
 from ...sql.declared_types import with_types_in_full
+from ...sql.dialect import Dialect
 from ...storage import duck
 from ..operators.rewriter import with_operators
 from .missing_types import STORED_AS_TEXT
 from .moments import ZONED
+from .short_rows import with_column_lists
 from .words import WORDS
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
@@ -27,7 +29,7 @@ _CONCERNED = re.compile(
     r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
-    r"|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
+    r"|lastval|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
     r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
     r"|\bsubstring\s*\(.*'"
     rf"|(?:::|\.|\bas)\s*(?:{'|'.join(sorted(STORED_AS_TEXT))})\b"
@@ -77,6 +79,7 @@ _HINTS = (
     "to_date",
     "json_",
     "btrim",
+    "lastval",
     "uuid_generate",
     "'{",
     "unnest",
@@ -112,7 +115,10 @@ def translated(
         from .ctids import with_ctids
 
         sql = with_ctids(context, sql)
-    sql = with_operators(context, _by_tables(context, sql), partial(_rewritten, context), types, values)
+    sql = _by_tables(context, sql)
+    if context.dialect is Dialect.POSTGRESQL:
+        sql = with_column_lists(context, sql, partial(translated, context, types=types))
+    sql = with_operators(context, sql, partial(_rewritten, context), types, values)
     if "\\" in sql or "'{" in sql or ZONED.search(sql) is not None:
         from .untyped import with_types
 

@@ -34,6 +34,7 @@ from ...pg_catalog.functions import (
     TABLE_MACROS,
 )
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
+from ...running.last_value import PLACEHOLDER
 from ...services.databases import MAIN
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.search_path import SearchPath
@@ -173,6 +174,10 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
                 hint="Run SELECT set_config(…) or SET as a separate statement.",
                 position=lexeme.start + 1,
             )
+        is_lastval = folded_at(lexemes, last) == "lastval" and text_at(lexemes, last + 2) == ")"
+        if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not meaning.has_macro("lastval"):
+            yield Edit(lexeme.start, lexemes[last + 2].end, PLACEHOLDER)
+            return last + 3
         if inlined := list(_inlined(lexemes, index, last, meaning)):
             yield from inlined
             return last + 1

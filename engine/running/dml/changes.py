@@ -18,7 +18,7 @@ from ...sql.within import changes_within
 from ...storage.returning import WantsExact
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
-from .. import derived_tables
+from .. import derived_tables, last_value
 from ..context import Context
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
@@ -114,6 +114,7 @@ def _run(
     sql, gateway, connections = statement.text, context.gateway, context.connections
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
+        last_value.before_write(context, statement)
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
         for target in targets:
             derived_tables.check_write(context, target.table, sql)

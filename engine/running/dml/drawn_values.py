@@ -22,6 +22,7 @@ from ...sql.sequences import draws, sequence_names
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier, quote_string
+from .. import last_value
 from ..context import Context
 
 Drawn = tuple[str, str]
@@ -84,7 +85,7 @@ def listed(described: Described, parts: InsertParts) -> Listed | None:
 
 @contextmanager
 def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
-    """A change, with its shard keys if it inserts a few rows and draws nothing else. Raises errors.Error."""
+    """A change, with its serial values if it inserts a few rows and draws nothing else. Raises errors.Error."""
     text = statement.text
     may_draw = statement.kind is StatementKind.INSERT and context.gateway.catalog.sequences
     parts = parse_insert(text) if may_draw and len(text) <= LONGEST_TEXT else None
@@ -106,14 +107,13 @@ def _draw(context: Context, query: str) -> list[str | None]:
     if context.connections.transactions.is_remote:
         # As a statement it finds the primary, and the values are reserved before a group commits them.
         return [one for (one,) in context.run_for(None, query).fetchall()]
-    return [one for (one,) in duck.rows(context.connections.gateway, query)]
+    values = [one for (one,) in duck.rows(context.connections.gateway, query)]
+    last_value.record(context, values)
+    return values
 
 
 def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
-    """The rows, if each draws its shard key, and nothing depends on when it does.
-
-    For a distributed table it may be any one column, since only the primary could run the statement otherwise.
-    """
+    """Returns the rows if each draws one value, usually its shard key, and nothing depends on when it does."""
     table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
     if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
         return None
@@ -122,13 +122,10 @@ def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
     if found is None or len(found.rows) > _MOST_ROWS or list(found.counts.values()) != [len(found.rows)]:
         return None
     ((expression, _),) = found.counts
-    names = [name.lower() for name in found.names or (one.column.name for one in described.insertable)]
-    key = table.shard_key[0].lower() if len(table.shard_key) == 1 else ""
-    is_key = key in names and not any(isinstance(row[names.index(key)], str) for row in found.rows)
     is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
         expression
     )
-    return found if (is_key or table.is_distributed) and is_one_call else None
+    return found if is_one_call else None
 
 
 def left_to_sequences(described: Described, named: Sequence[str] | None) -> list[Insertable]:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions.tables import table_named
 from duckraft.engine.dialects.edits import Edit, in_order
-from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.gateway.composed import Composed, in_statement
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.result import Result
@@ -29,7 +29,7 @@ from duckraft.engine.sql.names import folded, name_at
 from duckraft.engine.sql.reader import Reader
 from duckraft.engine.types import Column, Parameters, quote_identifier, quote_string
 
-from ..bounds import Bound, bound_of
+from ..bounds import Bound, bound_of, named
 from .copying import home_of
 from .identity_actions import IdentityAction, drop_unused, identity_action, own_sequence
 from .numbering import Numbering, give_sequence, identity_at, make_sequence, serial_at
@@ -91,14 +91,14 @@ class AlterTable(Statement):
             raise ProgrammingError(
                 f'column "{action.column}" is already an identity column', sqlstate="55000"
             )
-        if action.longest is not None and action.longest.length:
-            self._check_lengths(action.longest)
         if action.numbering is not None:
             sequence = make_sequence(self._state, self._name, action.column, action.numbering)
             default = f"nextval({quote_string(sequence)})"
         if action.adds or action.numbering is None:
             with in_statement(action.statement):
                 self._state.run(action.statement.sql)
+        if action.longest is not None and action.longest.length:
+            self._fit_lengths(action.longest)
         if default and action.adds:
             self._state.run(f"UPDATE {self._table} SET {column} = {default}")
         for behind in action.behind:
@@ -110,12 +110,17 @@ class AlterTable(Statement):
         if action.drops and owned is not None:
             drop_unused(self._state, owned)
 
-    def _check_lengths(self, bound: Bound) -> None:
-        """Raise DataError if the column has longer texts."""
-        column = f"CAST({quote_identifier(bound.column)} AS VARCHAR)"
-        query = f"SELECT 1 FROM {self._table} WHERE length(rtrim({column})) > {bound.length} LIMIT 1"
-        if self._state.run(query).fetchall():
-            raise bound.refusal("")
+    def _fit_lengths(self, bound: Bound) -> None:
+        """Cuts off excess blanks, or raises DataError for longer strings. The ALTER has locked out other writers."""
+        column = quote_identifier(bound.column)
+        is_long = f"{column} IS DISTINCT FROM {bound.cut(column)}"
+        if self._state.run(f"SELECT 1 FROM {self._table} WHERE {is_long} LIMIT 1").fetchall():
+            try:
+                self._state.run(
+                    f"UPDATE {self._table} SET {column} = {bound.guarded(column)} WHERE {is_long}"
+                )
+            except DataError as error:
+                raise named(error) from None
 
 
 def find_alter_table(state: ClientState, sql: str) -> Statement | None:

@@ -68,7 +68,11 @@ class Target:
 
     def sql(self, index: int) -> str:
         """The value of the column, from that of the spool's."""
-        name, kind = column_name(index), self.column.type
+        value, bound = self._converted(column_name(index)), bound_of(self.column)
+        return value if bound is None or not bound.length else bound.cut(value)
+
+    def _converted(self, name: str) -> str:
+        kind = self.column.type
         if kind in ("VARCHAR", "BLOB"):
             return name
         if kind == "BOOLEAN":
@@ -176,7 +180,7 @@ def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bo
         lines = compute.filter(batch.column(LINE), doubtful).to_pylist()
         for text, line in zip(compute.filter(texts, doubtful).to_pylist(), lines, strict=True):
             try:
-                bound.check(text)
+                bound.fits(text)
             except DataError as error:
                 told = bad_line(
                     target.table, line, error.message, column=target.column.name, sqlstate=error.sqlstate

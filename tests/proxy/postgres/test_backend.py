@@ -298,7 +298,7 @@ def test_a_statement_whose_columns_have_changed_since_it_was_prepared_says_so(cl
     run = (m.Bind("", "p", (), (b"1",), ()), m.Describe("P", ""), m.Execute("", 0), m.Sync())
     assert client.say(*run) == "2 T D(1) C(SELECT 1) ZI"
     client.say(m.Query("ALTER TABLE t ADD COLUMN more INTEGER"))
-    assert client.say(*run) == "2 T E(0A000) ZI"
+    assert client.say(*run) == "E(0A000) ZI"
 
 
 def test_describing_a_statement_never_changes_anything(client: Client) -> None:

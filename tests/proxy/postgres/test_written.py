@@ -44,7 +44,8 @@ def run(session: Session, sql: str, *values: object) -> None:
     if found is None:
         session.execute(sql, values or None)
         return
-    found.check(values)
+    if not found.fits(values):
+        found = written(session, sql, classify(sql).kind, guards_all=True)
     try:
         session.execute(with_digits(found.text, values), values or None)
     except Error as error:
@@ -171,3 +172,33 @@ def test_numbers_with_exponents_keep_their_digits(session: Session) -> None:
     run(session, "UPDATE powers SET d = 1.5E+22")
     assert session.execute("SELECT d FROM powers").fetchall() == [(Decimal("1.5E+22"),)]
     session.execute("DROP TABLE powers")
+
+
+@pytest.mark.parametrize(
+    ("sql", "values"),
+    [
+        ("INSERT INTO codes VALUES ('de  ', ['de   '])", ()),
+        ("INSERT INTO codes VALUES ($1, $2)", ("de  ", ["de   "])),
+        ("INSERT INTO codes SELECT 'de' || '  ', ['de' || '  ']", ()),
+        ("WITH w AS (INSERT INTO codes VALUES ('de  '::VARCHAR(9), ['de ']) RETURNING 1) FROM w", ()),
+    ],
+)
+def test_excess_blanks_are_cut_off(session: Session, sql: str, values: tuple[object, ...]) -> None:
+    session.execute("CREATE TABLE codes (code VARCHAR(2) PRIMARY KEY, more VARCHAR(2)[])")
+    run(session, sql, *values)
+    assert session.execute("FROM codes WHERE code = 'de'").fetchall() == [("de", ["de"])]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO rates (id, pair) VALUES (2, 'abc''def')",
+        "INSERT INTO rates (id, pair) VALUES (2, 1234567)",
+        "INSERT INTO rates (id, pair) VALUES (2, 'toolong'::VARCHAR(9))",
+        "WITH w AS (UPDATE rates SET pair = 'toolong' RETURNING 1) FROM w",
+        "EXPLAIN ANALYZE UPDATE rates SET pair = 'toolong'",
+    ],
+)
+def test_no_spelling_gets_a_long_string_past_the_check(session: Session, sql: str) -> None:
+    with pytest.raises(DataError, match="too long for type character varying"):
+        run(session, sql)

@@ -129,3 +129,12 @@ def test_without_the_column_there_is_no_sequence(client: Client) -> None:
     client.run("CREATE TABLE a (b INTEGER)")
     assert client.error(_IDENTITY).sqlstate == "42703"
     assert client.value("SELECT count(*) FROM duckdb_sequences()") == 0
+
+
+def test_a_shorter_length_applies_after_using_and_cuts_off_blanks(client: Client) -> None:
+    client.run("CREATE TABLE codes (a TEXT, b TEXT[])")
+    client.run("INSERT INTO codes VALUES ('x long', ['y   '])")
+    client.run("ALTER TABLE codes ALTER a TYPE VARCHAR(1) USING left(a, 2), ALTER b TYPE VARCHAR(2)[]")
+    client.copy_in("COPY codes FROM STDIN", b'z  \t{"z   "}\n')
+    assert client.rows("FROM codes ORDER BY a") == [("x", ["y "]), ("z", ["z "])]
+    assert client.copy_error("COPY codes FROM STDIN", b'z\t{"z   ",long}\n').sqlstate == "22001"
