@@ -1,4 +1,4 @@
-"""The tests of Django, SQLAlchemy and Alembic, with every table distributed over two replication groups."""
+"""The tests of Django, SQLAlchemy, Alembic and Prisma, with every table distributed over two replication groups."""
 
 from __future__ import annotations
 
@@ -19,12 +19,14 @@ from tests.clients.programs import Server
 from tests.clients.test_alembic import test_there_is_nothing_to_change
 from tests.clients.test_django import test_migrations_and_objects
 from tests.clients.test_django_project import test_a_project_migrates_and_works
+from tests.clients.test_prisma import test_migrations_and_client
 from tests.clients.test_sqlalchemy import test_reflection_and_objects
 from tests.configurations.groups import linked_groups
 from tests.proxy.serving import ANY_PORT, serving
 
 __all__ = [
     "test_a_project_migrates_and_works",
+    "test_migrations_and_client",
     "test_migrations_and_objects",
     "test_reflection_and_objects",
     "test_there_is_nothing_to_change",
