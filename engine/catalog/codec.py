@@ -136,7 +136,10 @@ def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[di
 
 
 def _options_from_json(value: Any) -> tuple[tuple[str, str], TableOptions]:
-    return (_field(value, "schema", str), _field(value, "name", str)), _from_json(TableOptions, value)
+    key = _field(value, "schema", str), _field(value, "name", str)
+    return key, _from_json(
+        TableOptions, {"ttl_zones": [], **value}
+    )  # Earlier releases neither write nor read it.
 
 
 def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:

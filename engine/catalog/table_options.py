@@ -15,7 +15,8 @@ class TableOptions:
 
     is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
     interval_s: the length of its TTL or refresh interval, with months of 30 days. built_with: of a view that
-    is incremental, the session settings that it is evaluated with, as JSON; empty for all others.
+    is incremental, the session settings that it is evaluated with, as JSON; empty for all others. ttl_zones:
+    the time zones that the server has had under this TTL, in any of which a local time may have been written.
     """
 
     ttl: str = ""
@@ -26,6 +27,7 @@ class TableOptions:
     is_trusted: bool = False
     interval_s: float = 0.0
     built_with: str = ""
+    ttl_zones: tuple[str, ...] = ()
 
     @property
     def is_incremental(self) -> bool:

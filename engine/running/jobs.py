@@ -25,6 +25,7 @@ from ..shards.names import user_table
 from ..threads import close_at_exit, join_canceling, start_thread
 from ..transactions.transactions import DDL_WAIT_S
 from ..types import quote_identifier, quote_string
+from .defining.table_options import with_server_zone
 from .derived_tables import owner_of
 
 if TYPE_CHECKING:
@@ -164,16 +165,27 @@ class Jobs:
         table = gateway.catalog.listed_table(*key)
         if table is None or gateway.open_session is None:
             return None
+        zoned = with_server_zone(gateway, options) if options.ttl else options
         client = replace(owner_of(gateway, table, options), application="jobs")
         with closing(gateway.open_session(client)) as session:
             self._session = session
             session.execute("BEGIN")
-            rows = _expire(session, table, options) if options.ttl else _refresh(session, table)
+            rows = _expire(session, table, zoned) if options.ttl else _refresh(session, table)
             # The statements may have waited for DDL, and then met another table under its name.
             if committed_options(gateway.catalog).get(key) != options:
                 return None
             session.execute("COMMIT")
+        if zoned != options:
+            self._record(key, options, zoned)
         return rows
+
+    def _record(self, key: _Key, before: TableOptions, after: TableOptions) -> None:
+        """Save a new time zone of a TTL, unless DDL is in the way. No plan depends on it."""
+        gateway = self._gateway
+        with gateway.write_lock:
+            catalog = gateway.catalog
+            if catalog.uncommitted is None and catalog.pending is None and catalog.options.get(key) == before:
+                gateway.catalogs.publish(replace(catalog, options={**catalog.options, key: after}))
 
     def _maintain(self, key: _Key, options: TableOptions) -> int | None:
         """Compact an incremental view, or clean up; the deltas that it has removed, or None if it is put off."""
@@ -213,9 +225,10 @@ def _expire(session: PrimarySession, table: Table, options: TableOptions) -> int
     """Delete a batch of the oldest expired rows, and all that are as old as the last of them; how many."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
     kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
-    cutoff = f"CAST(CAST(now() - CAST({quote_string(options.ttl)} AS INTERVAL) AS TIMESTAMP) AS {kind})"
-    if "TIME ZONE" in kind:  # A local time is ambiguous for an hour each year.
-        cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
+    cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
+    if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
+        local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)
+        cutoff = f"CAST(least({local}) AS {kind})"
     oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {BATCH_ROWS}"
     ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
     if last is None:

@@ -47,6 +47,8 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     _check_combination(gateway.catalog, table, options)
     if options.ttl:
         _check_ttl_column(table, options.ttl_column)
+        is_same = options.ttl_column.lower() == before.ttl_column.lower()
+        options = with_server_zone(gateway, replace(options, ttl_zones=before.ttl_zones if is_same else ()))
     for name in settings.keys() & ("ttl", "refresh_interval"):
         if settings[name]:
             options = replace(options, interval_s=_seconds_of(gateway, settings[name], name))
@@ -66,6 +68,13 @@ def set_view_options(context: Context, view: Definition, sql: str, action: Seque
         analyze(context.gateway, view)
         options = TableOptions(built_with=json.dumps(context.connections.transactions.deviating()))
     _publish(context.gateway, view.key[1:], options)
+
+
+def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
+    """Return the options of a TTL with the server's current time zone among its zones."""
+    with gateway.asking(about_rows=False) as connection:
+        ((zone,),) = duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")
+    return options if zone in options.ttl_zones else replace(options, ttl_zones=(*options.ttl_zones, zone))
 
 
 def _boolean(name: str, text: str) -> bool:

@@ -47,6 +47,23 @@ def test_expired_rows_are_deleted_and_no_others(session, kind):
     assert rows(session, "ALTER TABLE u RESET (ttl)", "SHOW JOBS") == []
 
 
+@pytest.mark.internals
+@pytest.mark.parametrize("zones", [("UTC", "Asia/Tokyo"), ("Asia/Tokyo", "America/Lima", "UTC")])
+def test_another_time_zone_makes_no_row_expire_early(tmp_path, zones):
+    """The server has each zone in turn, with a restart before the last, and gets rows of 22 and of 60 hours."""
+    for part in (zones[:-1], zones[-1:]):
+        with Database.open(tmp_path / "db") as database, database.session() as session:
+            rows(session, "CREATE TABLE IF NOT EXISTS t (hours INTEGER, created TIMESTAMP) REFERENCE")
+            for zone in part:
+                rows(session, f"SET GLOBAL TimeZone = '{zone}'")
+                if not database.catalog.options:
+                    rows(session, "ALTER TABLE t SET (ttl = '1 day', ttl_column = created)")
+                rows(session, "INSERT INTO t SELECT h, now() - to_hours(h) FROM (VALUES (22), (60)) v(h)")
+                until(lambda zone=zone: zone in database.catalog.options["main", "t"].ttl_zones)
+                until(lambda: rows(session, "SELECT max(hours) FROM t") != [(60,)])
+                assert rows(session, "SELECT count(*) FROM t") == [(zones.index(zone) + 1,)]
+
+
 def test_an_uncommitted_ttl_deletes_nothing(database, session):
     watcher = database.session()
     rows(session, TABLE.format("DATE"), ROWS, "CREATE TABLE other (created DATE)")
