@@ -76,6 +76,7 @@ _BY_MESSAGE: tuple[tuple[str, str], ...] = (
     ("22003", r"out of range|bignum too large|^Could not cast value .* to DECIMAL"),
     ("22003", r"""^Could not convert string ['"] *[+-]?\d+\.?\d* *['"] to (?:U?INT\d+|DECIMAL)"""),
     ("42704", r'^unrecognized configuration parameter "'),
+    ("21000", r"^More than one row returned by a subquery|cannot affect the same target row more than once"),
     ("22012", r"division by zero"),
     ("22007", r"^(?:date|timestamp|time) field value|invalid (?:date|timestamp) field"),
     ("23502", r"^NOT NULL constraint failed"),

@@ -361,7 +361,7 @@ def _keep_one_of_each(
     if not duck.rows(connection, f"{again} GROUP BY {SHARD}, {ROW} HAVING count(*) > 1 LIMIT 1"):
         return 0
     if target.parts.verb == "MERGE":
-        raise ProgrammingError(_TWICE, sqlstate="22023")
+        raise ProgrammingError(_TWICE, sqlstate="21000")
     last = f"SELECT system.main.max(rowid) FROM {stage} GROUP BY {SHARD}, {ROW}"
     return int(duck.rows(connection, f"DELETE FROM {stage} WHERE rowid NOT IN ({last})")[0][0])
 

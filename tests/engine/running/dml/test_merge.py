@@ -156,7 +156,8 @@ def test_a_row_may_be_hit_once(database: Database, session: Session, action: str
     session.execute("INSERT INTO s VALUES (4, 41, 'again')")
     before = contents(database)
     error = error_of(session, f"MERGE INTO t USING s ON t.k = s.k WHEN MATCHED THEN {action}")
-    assert "more than once" in error.message
+    assert (error.sqlstate, "more than once" in error.message) == ("21000", True)
+    assert error_of(session, "UPDATE t SET v = (SELECT v FROM s)").sqlstate == "21000"
     assert contents(database) == before
     action = f"MERGE INTO t USING s ON t.k = s.k WHEN MATCHED AND s.v = 'again' THEN {action}"
     assert session.execute(action).rowcount == 1
