@@ -54,6 +54,8 @@ _COMPARISONS = {
 }
 _ARITHMETIC = {exp.Add: operator.add, exp.Sub: operator.sub, exp.Mul: operator.mul}
 _DECIMAL_ARITHMETIC = {exp.Add: EXACT.add, exp.Sub: EXACT.subtract}
+_NARROW_WIDTH, _SMALL_SCALE = 18, 12
+"""Decimals within these bounds have a common type of at most 38 digits, also after additions have widened them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +259,14 @@ def _common_type(terms: Sequence[Term]) -> str:
     if others and all(kind.startswith("DECIMAL") for kind in others):
         # DuckDB takes the largest scale, and may not add to the largest width.
         widths, scales = zip(*map(decimal_size, others), strict=True)
+        if len(set(scales)) > 1:
+            may_round = max(widths) > _NARROW_WIDTH or max(scales) > _SMALL_SCALE
+        else:  # A literal's type depends on how it is written: that of 0.5 has an integer digit.
+            may_round = scales[0] > _NARROW_WIDTH and any(term.type is None for term in terms)
+        if may_round:
+            raise UnsupportedError(
+                "DuckDB may round an operand to leave room for the integer digits of another"
+            )
         return f"DECIMAL({max(widths)},{max(scales)})"
     if len(kinds) != 1 or "JSON" in kinds:
         raise UnsupportedError("the types of two operands differ, or are unknown")

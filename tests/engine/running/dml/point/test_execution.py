@@ -6,6 +6,7 @@ import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from decimal import Decimal
 from unittest.mock import patch
 
 import pytest
@@ -190,6 +191,21 @@ def test_a_serial_key_is_not_drawn_again_after_a_crash(tmp_path):
         shutil.copytree(tmp_path / "data", tmp_path / "crashed")
     with Database.open(tmp_path / "crashed") as database:
         assert database.session().execute(insert).fetchone() > max(drawn)
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "stored"),
+    [
+        ("DECIMAL(38, 10)", "coalesce(a, b)", "1.23"),
+        ("DECIMAL(38, 37)", "coalesce(a, 000000000000000000000000000000000000.5)", "1.23"),
+    ],
+)
+def test_a_decimal_is_rounded_where_duckdb_rounds_it(session, kind, value, stored):
+    session.execute(f"CREATE TABLE u (k INT PRIMARY KEY, a {kind}, b DECIMAL(38, 2))")
+    session.execute("INSERT INTO u SELECT i, '1.23456789012345678901234567890123', 0 FROM range(3) t(i)")
+    for key in range(3):
+        session.execute(f"UPDATE u SET a = {value} WHERE k = {key}")
+    assert session.execute("SELECT DISTINCT a FROM u").fetchall() == [(Decimal(stored),)]
 
 
 @pytest.mark.parametrize(
