@@ -24,10 +24,15 @@ class LocalFile:
         self._options = options
         self.notices: list[Notice] = []
 
-    def columns(self) -> list[Column]:
-        """The names and types that are found in it, by the end of its name. Raises errors.Error."""
+    def columns(self, skip: int | None = None) -> list[Column]:
+        """Return the names and types that are found in it. Raises errors.Error.
+
+        skip: for a CSV file, the number of lines above its header; None to go by the end of its name.
+        """
+        title = f", skip = {skip}, header = true" if skip else ""
+        source = self._path if skip is None else f"read_csv({self._path}, skip_blank_lines = true{title})"
         with self._session() as session:
-            return list(session.execute(f"FROM {self._path} LIMIT 0").columns)
+            return list(session.execute(f"FROM {source} LIMIT 0").columns)
 
     def rows(self, columns: Sequence[Column], batch_rows: int) -> Iterator[list[Row]]:
         """Its rows, batch by batch, with these columns. Raises errors.Error."""

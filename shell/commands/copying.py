@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, Notice
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.files import kind_of_file
 from duckraft.engine.sql.lexer import Kind, Lexeme, significant
@@ -25,6 +24,7 @@ from .command import Command, Group, Names, Reading, always
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
+    from duckraft.engine.storage.text_files.sample import Sample
     from duckraft.proxy.client import RemoteSession
 
     from ..interpreter import Interpreter
@@ -36,8 +36,6 @@ _CHARACTERS_AT_ONCE = 1 << 20
 """Each takes twelve bytes at most on the way, and a server takes lines of 16 MB."""
 _INPUT = "/dev/stdin"
 _NO_TABLE = "42P01"
-_UNNAMED = re.compile(r"column\d+")
-"""What DuckDB calls a column that no header names."""
 _STREAMS = ("|", _INPUT)
 
 
@@ -201,37 +199,50 @@ def _insert_values(
     return sum(run_many(session, insert, rows) for rows in file.rows(columns, _ROWS_AT_ONCE))
 
 
-def _columns_of(file: str) -> list[Column]:
+def _import(shell: Interpreter, words: list[str]) -> None:
+    from duckraft.engine.storage.text_files.header import lines_above_header
+    from duckraft.engine.storage.text_files.sample import take_sample
+
     from ..local_rows import LocalFile
 
-    return LocalFile(str(Path(file).expanduser())).columns()
-
-
-def _is_header(found: Sequence[Column], columns: Sequence[Column]) -> bool:
-    """Whether the columns that were found in a CSV file are named by its first line, and are those of a table."""
-    names = {column.name.lower() for column in found if not _UNNAMED.fullmatch(column.name)}
-    return bool(names) and names <= {column.name.lower() for column in columns}
-
-
-def _import(shell: Interpreter, words: list[str]) -> None:
     file, table = words
-    is_csv = kind_of_file(file) == "csv" and not file.startswith("|")
-    found: Sequence[Column] = ()
+    path = Path(file).expanduser()
+    is_csv = kind_of_file(file) != "json" and not file.startswith("|") and path.suffix.lower() != ".parquet"
+    sample = take_sample(path) if is_csv else None
     try:
         with closing(shell.session.execute(f"FROM {table} LIMIT 0")) as result:
             columns: Sequence[Column] = result.columns
     except Error as error:
         if error.sqlstate != _NO_TABLE or file.startswith("|"):
             raise
-        columns = found = _columns_of(file)
+        skip = 0 if sample is None else lines_above_header(sample)
+        columns = LocalFile(str(path)).columns(None if sample is None else skip)
         defined = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
         shell.execute(f"CREATE TABLE {table} ({defined})")
-    if is_csv and not found and Path(file).expanduser().is_file():
-        with suppress(Error):  # COPY reports what is wrong with the file.
-            found = _columns_of(file)
-    # Left to itself, COPY takes a header with an empty field for a row.
-    header = " (HEADER)" if is_csv and _is_header(found, columns) else ""
-    _copy(shell, [f"{table} FROM {quote_string(file)}{header}"])
+    listed, options = ("", "") if sample is None else _by_header(shell, sample, [one.name for one in columns])
+    _copy(shell, [f"{table}{listed} FROM {quote_string(file)}{options}"])
+
+
+def _by_header(shell: Interpreter, sample: Sample, columns: Sequence[str]) -> tuple[str, str]:
+    """Return the column list and the options with which COPY follows the header of a CSV file. Raises CommandError."""
+    from duckraft.engine.storage.text_files.header import find_header, undetected
+
+    name, listed, options = Path(sample.path).name, "", ["SKIP_BLANK_LINES"]
+    if (header := find_header(sample, columns)) is not None:
+        options += ["HEADER", *([f"SKIP {header.skip}"] if header.skip else [])]
+        options += [undetected(sample)] if header.padding else []
+        if header.skip:
+            shell.output.warn(Notice(f"{name}: skipped the lines above the header in line {header.skip + 1}"))
+        if not header.is_in_order(columns):
+            for field, column in zip(header.names, header.columns, strict=True):
+                if column is None or header.columns.count(column) > 1:
+                    problem = "is not in the table" if column is None else "occurs twice"
+                    raise CommandError(
+                        f'{name}, line {header.skip + 1}: column "{field}" {problem}; correct the header, or use '
+                        "\\copy to load by position"
+                    )
+            listed = f" ({', '.join(map(quote_identifier, filter(None, header.columns)))})"
+    return listed, f" ({', '.join(options)})"
 
 
 COMMANDS = (

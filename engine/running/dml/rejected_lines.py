@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from ...catalog.model import Table
-from ...errors import Notice
+from ...errors import DataError, Notice
 from ...gateway.connections import SessionConnections
 from ...storage import duck
 
@@ -14,6 +14,15 @@ _LINES = "duckraft_rejected_lines"
 _FILES = "duckraft_rejected_files"
 _KEPT = {"store_rejects": "true", "rejects_table": f"'{_LINES}'", "rejects_scan": f"'{_FILES}'"}
 _TRUE = frozenset({"true", "t", "1", "on", "yes"})
+_FALSE = frozenset({"false", "f", "0", "off", "no"})
+
+
+def is_on(option: str, value: str) -> bool:
+    """Return the value of a Boolean option of COPY. Raises DataError."""
+    text = value.strip("'").lower()
+    if text not in _TRUE | _FALSE:
+        raise DataError(f"{option.upper()} requires a Boolean value", sqlstate="22023")
+    return text in _TRUE
 
 
 def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:

@@ -84,9 +84,13 @@ def _reading(
     *,
     has_types: bool,
 ) -> Reading:
+    return Reading(read, frozenset(options), delimiter_of(options), filled, has_types)
+
+
+def delimiter_of(options: Mapping[str, str]) -> str | None:
+    """Return the delimiter that the options give, if it is one character."""
     given = next((options[name] for name in _DELIMITERS if name in options), "")
-    delimiter = given[1:-1] if len(given) == 3 else None
-    return Reading(read, frozenset(options), delimiter, filled, has_types)
+    return "\t" if given.lstrip("eE") == r"'\t'" else given[1:-1] if len(given) == 3 else None
 
 
 def _read(

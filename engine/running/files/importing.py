@@ -32,8 +32,10 @@ from ...sql.split import StatementText, split_script
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import duck, interruption
+from ...storage.text_files import blank_lines
 from ...types import quote_identifier, quote_string
 from ..context import Context
+from ..dml.copy_from import format_of
 from ..dml.subtransactions import as_one, trying
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
@@ -253,8 +255,11 @@ def _load(context: Context, directory: str, statement: StatementText, parts: Cop
             return
         # An export may have been moved since: its files are beside it, wherever they once were.
         file = quote_string(str(PurePath(directory) / PurePath(parts.file[1:-1].replace("''", "'")).name))
-        end = parts.file_start + len(parts.file)
-        _run(context, statement.text[: parts.file_start] + file + statement.text[end:])
+        options = dict(parts.options)
+        if format_of(file, options) == "csv":
+            options[blank_lines.OPTION] = "false"  # The last row of a table may have only NULLs.
+        listed = ", ".join(f"{name} {value}" for name, value in options.items())
+        _run(context, statement.text[: parts.file_start] + file + (f" ({listed})" if listed else ""))
 
 
 def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> None:

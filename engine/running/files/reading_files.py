@@ -2,7 +2,7 @@
 
 Promises: a byte order mark, a closing Ctrl-Z and another encoding, if it is named, make no difference: a copy takes the
 file's place, which is gone when the next one is made, or with the session. Without a name another encoding is refused.
-What is guessed is told. COPY … FROM goes by the names of a header where it is asked to.
+What is guessed is told. COPY … FROM skips blank lines, and goes by the names of a header where it is asked to.
 Leaves to others: what is odd about a file (`storage/text_files`), where files are named (`sql/files.py`).
 """
 
@@ -13,7 +13,8 @@ import re
 import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
 from ...errors import DataError, Error, OperationalError, ProgrammingError
@@ -24,13 +25,16 @@ from ...sql.insert import CopyParts, parse_copy
 from ...sql.lexer import Kind, significant
 from ...sql.statement import Statement
 from ...storage.directory import file_error
+from ...storage.text_files import blank_lines, refusals
 from ...storage.text_files.cleaning import check_is_text, mixes_line_ends, needs_copy, write_copy
 from ...storage.text_files.encoding import OTHER, UTF_8, codec_of, looks_like, refusal
+from ...storage.text_files.grid import take_grid
 from ...storage.text_files.sample import Sample, files_meant, local_name, take_sample
 from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
 from ..dml.copy_from import filled_columns, format_of, names_in_file
-from .file_notices import add_notices, text_of
+from ..dml.rejected_lines import is_on
+from .file_notices import add_notices, delimiter_of, text_of
 
 _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)
 
@@ -74,6 +78,9 @@ class _Files:
         self._files: list[Path] = []
         self._renamed: list[tuple[str, str]] = []
         """How the paths of copies begin, and how those of their files do."""
+        self._paths: dict[str, str] = {}
+        """The names of the files, by the paths from which DuckDB reads them."""
+        self._load: refusals.Load | None = None
         drop_copies(context)
 
     def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
@@ -84,7 +91,13 @@ class _Files:
             option = source.options.get("encoding")
             options = {name: given.value for name, given in source.options.items()}
             names = [text_of(file.text, parameters) for file in source.files]
-            copies = self._readable(names, options, is_json=source.kind == "json")
+            copies = self._readable(
+                names, {blank_lines.OPTION: "false", **options}, is_json=source.kind == "json"
+            )
+            if blank_lines.OPTION in options and source.kind == "csv":
+                edits.append(
+                    (source.options[blank_lines.OPTION].start, source.options[blank_lines.OPTION].end, "")
+                )
             if copies is not None:
                 edits += [
                     (file.start, file.end, quote_string(copy))
@@ -119,6 +132,7 @@ class _Files:
         copy = None
         if kind != "parquet":
             copy = self._readable([text_of(file, None)], options, is_json=kind == "json")
+        options.pop(blank_lines.OPTION, None)
         if copy is not None:
             file = quote_string(copy[0])
             options.pop("encoding", None)
@@ -127,7 +141,13 @@ class _Files:
         columns = parts.columns
         if (by_name or matches) and kind != "json":
             columns = self._columns(parts, file, options, by_name=by_name)
-        elif options == dict(parts.options) and copy is None:
+        if kind == "csv":
+            with suppress(Error):  # The statement reports it.
+                filled = filled_columns(
+                    self._context.gateway, self._context.connections.gateway, replace(parts, columns=columns)
+                )
+                self._load = refusals.Load(filled, delimiter_of(options), options)
+        if options == dict(parts.options) and copy is None:
             return sql, parameters
         listed = "" if columns is None else f" ({', '.join(map(quote_identifier, columns))})"
         given = ", ".join(f"{name} {value}" for name, value in options.items())
@@ -152,6 +172,8 @@ class _Files:
 
     def explained(self, error: Error, *, is_copy: bool) -> Error:
         """The same error, about the file that the user knows."""
+        if self._load is not None and not _WRONG_ENCODING.search(error.message):
+            error = refusals.explained(error, self._paths, self._load)
         for copy, name in self._renamed:
             error.message = error.message.replace(copy, name)
         if _WRONG_ENCODING.search(error.message):
@@ -211,15 +233,17 @@ class _Files:
                     sqlstate="58030",
                     hint=f"Specify the files in it, for example '{name.rstrip('/')}/*.csv'.",
                 )
-            flawed.update((file, _is_flawed(file, codec, is_json=is_json, skips=skips)) for file in files)
+            flawed.update((file, _is_flawed(file, codec, options, is_json=is_json)) for file in files)
         self._read += names
         self._files += flawed
+        self._paths = {str(file): str(file) for file in flawed}
         if None in flawed.values() or not any(flawed.values()):
             return None
         root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
         self._context.file_copies.append(root)
         # A path below may tell a partition, and a pattern means the same files there.
         self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
+        self._paths = {_place(root, str(file)): str(file) for file in flawed}
         for file, is_flawed in flawed.items():
             copy = Path(_place(root, str(file)))
             try:
@@ -228,6 +252,9 @@ class _Files:
                     sample = take_sample(file)
                     has_one_line_end = sample is None or not _mixes_line_ends(sample, codec, is_json=is_json)
                     write_copy(file, copy, codec, has_one_line_end=has_one_line_end, skips=skips)
+                    blanks = None if is_json else _blank_lines(take_sample(copy), options)
+                    if blanks is not None and (notice := blanks.remove(copy, file.name)) is not None:
+                        self._context.notices.append(notice)
                 else:
                     copy.symlink_to(file.absolute())
             except OSError as error:
@@ -235,7 +262,7 @@ class _Files:
         return [_place(root, local_name(name)) for name in names]
 
 
-def _is_flawed(path: Path, codec: str | None, *, is_json: bool, skips: bool) -> bool | None:
+def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool) -> bool | None:
     """Whether DuckDB would misread a file; None if no copy can be made of it. Raises DataError."""
     sample = take_sample(path)
     if sample is None:
@@ -243,9 +270,28 @@ def _is_flawed(path: Path, codec: str | None, *, is_json: bool, skips: bool) -> 
     check_is_text(sample)
     if sample.is_compressed:
         return False if codec in (None, UTF_8) else None
-    return needs_copy(sample, codec, is_json=is_json, skips=skips) or _mixes_line_ends(
-        sample, codec, is_json=is_json
-    )
+    if needs_copy(sample, codec, is_json=is_json, skips="skip" in options):
+        return True
+    if _mixes_line_ends(sample, codec, is_json=is_json):
+        return True
+    blanks = None if is_json else _blank_lines(sample, options)
+    try:
+        return blanks is not None and blanks.are_in(path)
+    except OSError as error:
+        raise file_error(error, f"could not read {path.name}") from None
+
+
+def _blank_lines(sample: Sample | None, options: Mapping[str, str]) -> blank_lines.BlankLines | None:
+    """Return how to recognize the blank lines of a CSV file; None if all its lines are rows. Raises errors.Error."""
+    given = options.get(blank_lines.OPTION)
+    is_everywhere = given is not None and is_on(blank_lines.OPTION, given)
+    if sample is None or (given is not None and not is_everywhere):
+        return None
+    grid = take_grid(sample, delimiter_of(options))
+    if grid is None or grid.width == 1:  # With one column, a blank line is a value.
+        return None
+    quote = options.get("quote", "")[1:2] or '"'
+    return blank_lines.BlankLines(grid.delimiter.encode(), quote.encode(), is_everywhere)
 
 
 def _mixes_line_ends(sample: Sample, codec: str | None, *, is_json: bool) -> bool:

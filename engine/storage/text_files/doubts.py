@@ -16,7 +16,7 @@ from pathlib import Path
 from ...errors import Error, Notice
 from ...lazy import dataclass
 from ...types import INTEGER_TYPES, Column, Row
-from .grid import Grid, take_grid, take_json_grid
+from .grid import NUMBER, Grid, take_grid, take_json_grid
 from .sample import Sample
 
 _ROWS_TO_COMPARE = 50
@@ -30,7 +30,6 @@ _THREE_DIGITS = re.compile(r"\s*[+-]?[1-9]\d{0,2}\.\d{3}\s*")
 _DECIMAL_POINT = re.compile(r"\s*[+-]?\d*\.\d+\s*")
 _DECIMAL_COMMA = re.compile(r"\s*[+-]?[\d.]*\d,\d+\s*")
 _FRACTION = re.compile(r"\s*[+-]?\d*\.\d*[1-9]\d*\s*")
-_NUMBER = re.compile(r"\s*[+-]?\d[\d.,/:-]*\s*")
 _WHOLE = re.compile(r"\s*[+-]?\d+\s*")
 _FOUR_DIGITS = re.compile(r"\s*[+-]?\d{4,}\s*")
 _LONG = re.compile(r"\s*[+-]?\d{16,}\s*")
@@ -160,7 +159,7 @@ def _has_title_for_header(grid: Grid) -> bool:
     if not first[0] or not names or not all(names) or first.count("") < min(2, grid.width - 1):
         return False
     is_number = [
-        [bool(_NUMBER.fullmatch(cell)) for cell in row] for row in (names, *values[:_ROWS_TO_COMPARE])
+        [bool(NUMBER.fullmatch(cell)) for cell in row] for row in (names, *values[:_ROWS_TO_COMPARE])
     ]
     return not any(is_number[0]) and any(
         all(column[1:]) and column[1:] for column in zip(*is_number, strict=True)

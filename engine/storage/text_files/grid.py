@@ -6,7 +6,7 @@ import csv
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from ...lazy import dataclass
@@ -16,7 +16,11 @@ _DELIMITERS = ",;\t|"
 _ROWS_TO_JUDGE = 20
 _DATE = re.compile(r"\d\d?-\d\d?-\d\d")
 """How dates begin that DuckDB finds in JSON, where it is open what the numbers mean."""
+NUMBER = re.compile(r"\s*[+-]?\d[\d.,/:-]*\s*")
+"""Matches numbers, dates and times, which are no column names."""
 _LINE_END = re.compile(r"\r\n|\n|\r")
+
+NumberedRow = tuple[int, list[str] | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +102,19 @@ def _text(value: Any) -> str:
     """What stands for a value in a grid: a number's digits, or a text that DuckDB may take for a date."""
     is_read = isinstance(value, _Number) or (isinstance(value, str) and _DATE.match(value) is not None)
     return str(value) if is_read else ""
+
+
+def numbered_rows(lines: Iterable[str], delimiter: str, quote: str = '"') -> Iterator[NumberedRow]:
+    """Yield each row with the line in which it begins. A row whose quotes are wrong is None."""
+    reader = csv.reader(lines, delimiter=delimiter, quotechar=quote, strict=True)
+    while True:
+        line = reader.line_num + 1
+        try:
+            yield line, next(reader)
+        except StopIteration:
+            return
+        except csv.Error:
+            yield line, None
 
 
 def _line_of_row(lines: Sequence[str], delimiter: str, width: int) -> int:

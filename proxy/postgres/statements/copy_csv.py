@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from .copy_lines import END, Field, LineReader, read_arrow
+from .copy_rows import LINE
 from .copy_syntax import ALL_COLUMNS, CopyOptions
 
 if TYPE_CHECKING:
@@ -23,6 +24,11 @@ class CsvReader(LineReader):
         folded = [name.lower() for name in columns]
         self._never_null = _flags(options.force_not_null, folded)
         self._null_in_quotes = _flags(options.force_null, folded)
+        # With one column, a blank line is a value.
+        self._skips_blank_lines = options.skip_blank_lines != "off" and len(columns) > 1
+        self._held: list[pa.RecordBatch] = []
+        self.blank_lines: list[int] = []
+        """The numbers of the lines that were skipped."""
         quote, escape, delimiter = (re.escape(one) for one in (self._quote, self._escape, self._delimiter))
         doubled = escape + b"[" + quote + escape + b"]"
         lone = b"" if escape == quote else b"|" + escape + b"(?!" + quote + b")"
@@ -32,6 +38,34 @@ class CsvReader(LineReader):
         self._piece = re.compile(
             b"([^" + quote + delimiter + rb"\r\n]+)|" + quote + b"(" + inside + b")" + quote, re.DOTALL
         )
+
+    def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
+        """As in `RowReader`. Rows of only separators are held back until a row with a value shows them to be rows."""
+        for batch in super().read(data, last=last):
+            if not self._skips_blank_lines or self._null:  # With a marker for NULL, such a row is meant.
+                yield batch
+                continue
+            kept, held = _without_nulls(batch, is_everywhere=self._options.skip_blank_lines == "on")
+            if self._options.skip_blank_lines == "on":
+                self.blank_lines += held.column(LINE).to_pylist()
+                yield kept
+                continue
+            if kept.num_rows:
+                yield from (*self._held, kept)
+                self._held.clear()
+            self._held += [held] if held.num_rows else []
+        if last:
+            self.blank_lines += [line for held in self._held for line in held.column(LINE).to_pylist()]
+
+    def is_blank(self, fields: Sequence[Field]) -> bool:
+        """Whether a record has only spaces, or only separators but not one for each column."""
+        is_blank = (
+            self._skips_blank_lines
+            and len(fields) != len(self._columns)
+            and not any(value.strip(b" \t") for value, _ in fields)
+        )
+        self.blank_lines += [self._line] if is_blank else []
+        return is_blank
 
     def cut(self, block: bytes) -> int:
         """Behind the last newline outside quotes."""
@@ -168,6 +202,18 @@ class CsvReader(LineReader):
         lines = self._line + 1 + np.searchsorted(every, ends)
         self._line = int(lines[-1]) if count else self._line
         return lines
+
+
+def _without_nulls(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.RecordBatch, pa.RecordBatch]:
+    """Split off the rows of only NULLs: those at the end, or with `is_everywhere` all."""
+    import numpy as np
+
+    *values, _ = batch.columns
+    if not all(column.null_count for column in values):
+        return batch, batch.slice(0, 0)
+    has_value = np.logical_or.reduce([column.is_valid().to_numpy(zero_copy_only=False) for column in values])
+    kept = has_value if is_everywhere else np.logical_or.accumulate(has_value[::-1])[::-1].copy()
+    return batch.filter(kept), batch.filter(~kept)
 
 
 def _flags(names: Sequence[str], columns: Sequence[str]) -> list[bool]:

@@ -49,6 +49,7 @@ class LineReader:
         self.header: list[str] = []
         """The names that the header has, once it was read."""
         self._skips_header = bool(options.header)
+        self._title_lines = options.skip
         self._ended = False
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
@@ -82,11 +83,18 @@ class LineReader:
         # Twice what is left, so that a long record is not looked at again with every bit that comes.
         self._wanted_bytes = max(BLOCK_BYTES, 2 * self._waiting_bytes)
         block = block[:cut]
+        while block and self._title_lines:
+            self._title_lines, self._line = self._title_lines - 1, self._line + 1
+            block = block.partition(self._newline)[2]
         if block and self._skips_header:
             block = self._without_header(block)
         if block:
             batch = self._plain(block)
             yield batch if batch is not None else self._exact(block)
+
+    def is_blank(self, _fields: Sequence[Field], /) -> bool:
+        """Whether a record is skipped."""
+        return False
 
     def cut(self, block: bytes) -> int:
         """The offset behind the last row that is complete; 0 if none is."""
@@ -229,6 +237,8 @@ class LineReader:
         lines: list[int] = []
         for fields, count in self.records(block):
             self._line += count
+            if self.is_blank(fields):
+                continue
             texts = [
                 None if is_null else self._text(value, index) for index, (value, is_null) in enumerate(fields)
             ]

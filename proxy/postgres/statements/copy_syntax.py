@@ -33,7 +33,8 @@ class CopyOptions:
     """How rows are written.
 
     format: `text`, `csv` or `binary`. header: ``, `on` or `match`. quote, escape: of csv. force_…: names of columns, or
-    `*` alone for all. encoding: a codec of Python's.
+    `*` alone for all. encoding: a codec of Python's. skip: the number of lines above the header or the rows.
+    skip_blank_lines: `on`, `off`, or empty for lines of spaces and trailing rows of separators.
     """
 
     format: str = "text"
@@ -46,6 +47,8 @@ class CopyOptions:
     force_null: tuple[str, ...] = ()
     force_not_null: tuple[str, ...] = ()
     encoding: str = "utf-8"
+    skip: int = 0
+    skip_blank_lines: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,6 +244,13 @@ def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
         force_null=_columns("force_null", given.pop("force_null", ())),
         force_not_null=_columns("force_not_null", given.pop("force_not_null", ())),
     )
+    if csv and is_in:
+        options = replace(options, skip=_count("skip", given.pop("skip", "0")))
+        if "skip_blank_lines" in given:
+            options = replace(
+                options,
+                skip_blank_lines=boolean("skip_blank_lines", str(given.pop("skip_blank_lines") or "on")),
+            )
     if given:
         raise ProgrammingError(f'option "{next(iter(given))}" not recognized', sqlstate="42601", hint=_USAGE)
     _check(options, has_quoting=quote is not None or escape is not None, is_in=is_in)
@@ -255,6 +265,12 @@ def _header(value: Any, *, is_in: bool) -> str:
             raise ProgrammingError('cannot use "match" with HEADER in COPY TO', sqlstate="42601")
         return "match"
     return "on" if boolean("header", str(value)) == "on" else ""
+
+
+def _count(name: str, value: Any) -> int:
+    if not (isinstance(value, str) and value.isdecimal()):
+        raise ProgrammingError(f'argument to option "{name}" must be a number of lines', sqlstate="22023")
+    return int(value)
 
 
 def _columns(name: str, value: Any) -> tuple[str, ...]:

@@ -20,7 +20,10 @@ from duckraft.engine.results.result import Result
 from duckraft.engine.running.dml.point.plans import PointPlans
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.storage.text_files.blank_lines import skipped
 from duckraft.engine.storage.text_files.doubts import is_other_order, other_order
+from duckraft.engine.storage.text_files.refusals import header_fault
+from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
 from duckraft.engine.types import Column, quote_identifier
 
 from ...spool import Spool
@@ -55,6 +58,8 @@ class CopyIn:
         self._targets: list[Target] = []
         self._reader: RowReader | None = None
         self._spool: Spool | None = None
+        self._head = b""
+        """The beginning of the data, in which an error may have its cause."""
 
     def begin(self) -> None:
         """Look for the table. Raises errors.Error."""
@@ -78,11 +83,14 @@ class CopyIn:
 
     def feed(self, data: bytes) -> None:
         """Take some of the data. Raises errors.Error."""
+        self._head += data[: HEAD_BYTES - len(self._head)]
         self._read(data, last=False)
 
     def finish(self) -> int:
         """That was all of it: insert the rows; how many there were. Raises errors.Error; then none is inserted."""
         self._read(b"", last=True)
+        if isinstance(self._reader, CsvReader) and (blank := self._reader.blank_lines):
+            self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
         spool = self._spool
         if spool is None or not spool.count:
             self.abort()
@@ -95,7 +103,7 @@ class CopyIn:
             self._tell_order()
             return count
         except DataError as error:
-            raise self._named(spool, error) from None
+            raise self._advised(self._named(spool, error)) from None
         finally:
             self.abort()
 
@@ -116,12 +124,27 @@ class CopyIn:
         self._reader = self._spool = None
 
     def _read(self, data: bytes, *, last: bool) -> None:
-        if self._reader is not None and self._spool is not None:
+        if self._reader is None or self._spool is None:
+            return
+        try:
             for batch in self._reader.read(data, last=last):
                 if batch.num_rows:
                     check_bounds(batch, self._targets, rounds=self._state.rounds_numeric)
                     is_text = self._text.options.format != "binary"
                     self._spool.add(prepared_batch(batch, self._targets) if is_text else batch)
+        except DataError as error:
+            raise self._advised(error) from None
+
+    def _advised(self, error: Error) -> Error:
+        """Return an error with its cause, if that is the header of CSV data."""
+        options, names = self._text.options, [column.name for column in self.columns]
+        if options.format != "csv" or options.header == "match":
+            return error
+        given = {"skip": str(options.skip), "header": options.header or "off"}
+        sample = Sample("", len(self._head), self._head)
+        if (fault := header_fault(sample, names, options.delimiter, given, is_file=False)) is not None:
+            error.message += f" ({fault.cause}; {fault.remedy})"
+        return error
 
     def _insert_few(self, spool: Spool) -> int | None:
         """Insert rows as a list of values if that can take the fast path; None if it cannot."""

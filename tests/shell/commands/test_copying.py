@@ -158,3 +158,13 @@ def test_copy_takes_standard_input_and_output_as_files_and_leaves_what_they_have
         )
     assert done.returncode == 0
     assert (tmp_path / "out").read_text() == "k\n7\nm\n6\n"
+
+
+def test_import_finds_the_header_and_matches_columns_by_name(shell: Interpreter, tmp_path: Path) -> None:
+    (tmp_path / "sheet.csv").write_text("Ducks,\n,\nName,ID\nAda,1\n,\n  \nAlan,2\n,\n")
+    shell.run_text(f".import {tmp_path}/sheet.csv ducks\n.import {tmp_path}/sheet.csv fresh")
+    for table in ("ducks", "fresh"):
+        assert shell.query(f"SELECT id, name FROM {table} ORDER BY id") == [(1, "Ada"), (2, "Alan")]
+    (tmp_path / "sheet.csv").write_text("id;born;name;;\n3;;Kurt;;\n")
+    shell.run_text(f".import {tmp_path}/sheet.csv ducks")
+    assert shell.query("SELECT name FROM ducks WHERE id = 3") == [("Kurt",)]

@@ -231,7 +231,7 @@ def test_what_is_wrong_with_a_file_is_told_with_its_name(session: Session) -> No
         Path(name).write_text("neither of them")
     for name, found in (
         ("folder.csv", "is a directory"),
-        ("t.csv", "Line: 3"),
+        ("t.csv", "line 3"),
         ("t.csv", 'column "id"'),
         ("t.csv.zst", ""),
         ("t.csv.gz", "GZIP"),

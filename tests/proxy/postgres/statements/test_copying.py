@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
 from duckraft.engine.pg_catalog.types import BYTEA
 from duckraft.engine.services.sessions import Client as Sender
 from duckraft.proxy.postgres.state import ClientState
@@ -106,6 +107,31 @@ def test_encodings_are_read_where_named_and_refused_where_not(client: Client) ->
     for sent in (data.encode("utf-16"), b"\xff\xfea"):
         error = client.copy_error("COPY t FROM STDIN CSV HEADER", sent)
         assert (error.sqlstate, "looks like UTF-16" in error.message) == ("22021", True)
+
+
+@pytest.mark.parametrize("block_bytes", [1, 1 << 20])
+@pytest.mark.parametrize(
+    ("options", "kept", "told"),
+    [("", [1, None, 2], "3 blank lines"), (", SKIP_BLANK_LINES", [1, 2], "4 blank lines")],
+)
+def test_blank_lines_of_csv_are_skipped(
+    client: Client, monkeypatch: pytest.MonkeyPatch, block_bytes: int, options: str, kept: list, told: str
+) -> None:
+    monkeypatch.setattr("duckraft.proxy.postgres.statements.copy_lines.BLOCK_BYTES", block_bytes)
+    data = b"Report,\na,b\n1,x\n  \n,\n2,y\n,\n,\n"
+    client.copy_in(f"COPY t (a, b) FROM STDIN (FORMAT csv, SKIP 1, HEADER{options})", data)
+    assert [told in notice.message for notice in client.state.take_notices()] == [True]
+    assert sorted((a for (a,) in client.rows("SELECT a FROM t")), key=str) == sorted(kept, key=str)
+
+
+@pytest.mark.parametrize(
+    ("data", "advice"),
+    [(b"Report,\na,b\n1,x\n", "specify SKIP 1, HEADER"), (b"b,a\nx,1\n", "after the table as (b, a)")],
+)
+def test_an_error_that_the_header_causes_says_so(client: Client, data: bytes, advice: str) -> None:
+    with pytest.raises(Error) as raised:
+        client.copy_in("COPY t (a, b) FROM STDIN CSV HEADER", data)
+    assert advice in raised.value.message
 
 
 def test_a_header_in_another_order_is_told(client: Client) -> None:

@@ -1,0 +1,138 @@
+"""Finds and removes the blank lines that editors and spreadsheets leave in CSV files.
+
+A line of spaces is blank wherever it is. A row of only separators is blank at the end of the file; elsewhere it is a
+row of NULLs, unless the user says otherwise. A line inside a quoted value is never blank. A removed line is left empty,
+so errors give the line numbers of the original.
+"""
+
+from __future__ import annotations
+
+import mmap
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from ...errors import Notice
+from ...lazy import dataclass
+from .sample import HEAD_BYTES
+
+OPTION = "skip_blank_lines"
+
+_PIECE_BYTES = 1 << 18
+_SEARCHED_BYTES = 1 << 30
+"""A larger file may not fit into the page cache, so only its beginning and end are searched unless the user asks."""
+
+_Bytes = bytes | mmap.mmap
+_Span = tuple[int, int]
+
+
+@dataclass(frozen=True, slots=True)
+class BlankLines:
+    """How the blank lines of a file are recognized. is_everywhere: rows of separators count also before the end."""
+
+    delimiter: bytes
+    quote: bytes = b'"'
+    is_everywhere: bool = False
+
+    @property
+    def separators(self) -> bytes:
+        """The pattern for a line that has no value."""
+        return (
+            b"(?:[ \t]|"
+            + re.escape(self.delimiter)
+            + b"|"
+            + re.escape(self.quote * 2)
+            + b"(?!"
+            + re.escape(self.quote)
+            + b"))++"
+        )
+
+    def are_in(self, path: Path) -> bool:
+        """Whether a file has any. Raises OSError."""
+        with _mapped(path) as data:
+            return bool(self._spans(data))
+
+    def remove(self, path: Path, name: str) -> Notice | None:
+        """Empty them in a file, and return the notice for the user. name: of the original. Raises OSError."""
+        cleaned, line, position = path.with_name(f"{path.name}.cleaned"), 1, 0
+        with _mapped(path) as data:
+            if not (spans := self._spans(data)):
+                return None
+            with cleaned.open("wb") as target:
+                for start, end in (*spans, (len(data), len(data))):
+                    for at in range(position, start, _PIECE_BYTES):
+                        piece = data[at : min(at + _PIECE_BYTES, start)]
+                        line += 0 if position else piece.count(_newline(data))
+                        target.write(piece)
+                    position = end
+        cleaned.replace(path)
+        return skipped(name, len(spans), line)
+
+    def _spans(self, data: _Bytes) -> list[_Span]:
+        trailing = self._trailing(data)
+        end = trailing[0][0] if trailing else len(data)
+        quote, bounds = re.escape(self.quote), re.escape(self.delimiter) + rb"\r\n"
+        # It matches up to a quoted value that is not closed, or is not closed as the standard requires.
+        outside_quotes = re.compile(
+            b"(?:[^%b]++|(?<![^%b ])%b(?:[^%b]++|%b%b)*+%b(?![^%b ])|(?<=[^%b ])%b)*+"
+            % (quote, bounds, quote, quote, quote, quote, quote, bounds, bounds, quote)
+        )
+        spans, position = [], 0
+        for span in self._candidates(data, end):
+            found = outside_quotes.match(data, position, span[0])
+            position = position if found is None else found.end()
+            spans += [span] if position == span[0] else []
+        return spans + trailing
+
+    def _candidates(self, data: _Bytes, end: int) -> Iterator[_Span]:
+        """Yield the lines before `end` that are blank unless they are inside quotes."""
+        newline, spaces = _newline(data), b" \t".replace(self.delimiter, b"")
+        blank = self.separators if self.is_everywhere else b"[" + spaces + b"]++"
+        pattern = re.compile(newline + b"(" + blank + rb")(?=[\r\n])")
+        for start in range(0, end if self.is_everywhere else min(end, _SEARCHED_BYTES), _PIECE_BYTES):
+            stop = min(start + _PIECE_BYTES, end)
+            if self.is_everywhere or not start or _has_indented_line(data[start : stop + 1], newline):
+                found = pattern.finditer(data, start, min(stop + HEAD_BYTES, end))
+                yield from (one.span(1) for one in found if one.start() < stop)
+
+    def _trailing(self, data: _Bytes) -> list[_Span]:
+        """Return the blank lines after the last value."""
+        newline, pattern = _newline(data), re.compile(b"(" + self.separators + rb")?\r?")
+        spans, end = [], len(data)
+        while (before := data.rfind(newline, 0, end)) >= 0 and (
+            found := pattern.fullmatch(data, before + 1, end)
+        ):
+            spans += [found.span(1)] if found[1] else []
+            end = before
+        return spans[::-1]
+
+
+def skipped(name: str, count: int, first_line: int) -> Notice:
+    """Return the notice that blank lines of a file were skipped."""
+    what = f"{count:,} blank lines were skipped, starting at" if count > 1 else "skipped blank"
+    return Notice(
+        f"{name}: {what} line {first_line}",
+        hint=f"Specify {OPTION.upper()} false to read such lines as rows.",
+    )
+
+
+def _has_indented_line(piece: bytes, newline: bytes) -> bool:
+    """Whether a line may begin with a space or a tab. This is many times as fast as a search for the pattern."""
+    import numpy as np
+
+    data = np.frombuffer(piece, np.uint8)
+    return bool(((data[:-1] == newline[0]) & (data[1:] <= ord(" "))).any())
+
+
+def _newline(data: _Bytes) -> bytes:
+    return b"\r" if data.find(b"\n", 0, HEAD_BYTES) < 0 <= data.find(b"\r", 0, HEAD_BYTES) else b"\n"
+
+
+@contextmanager
+def _mapped(path: Path) -> Iterator[_Bytes]:
+    if path.stat().st_size <= _PIECE_BYTES:
+        yield path.read_bytes()
+        return
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+        yield data

@@ -1,0 +1,91 @@
+"""Finds the header of a CSV file, which may be below a title, and matches its names with the columns of a table."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from io import StringIO
+
+from ...lazy import dataclass
+from ...types import quote_string
+from .grid import NUMBER, numbered_rows, take_grid
+from .sample import Sample
+
+_ROWS_TO_SEARCH = 30
+_NO_LETTERS = re.compile(r"[\W_]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The header of a file.
+
+    skip: the number of lines above it. names: its fields. columns: the column that each names, or None. padding: the
+    number of empty fields that follow these, with which a spreadsheet may end each line.
+    """
+
+    skip: int
+    names: Sequence[str]
+    columns: Sequence[str | None]
+    padding: int
+
+    def is_in_order(self, columns: Sequence[str]) -> bool:
+        """Whether loading by position gives each named column its own values."""
+        return len(self.columns) == len(columns) and all(
+            named in (None, column) for named, column in zip(self.columns, columns, strict=True)
+        )
+
+
+def find_header(sample: Sample, columns: Sequence[str], delimiter: str | None = None) -> Header | None:
+    """Return the first row in which most fields name one of these columns, if only a title is above it."""
+    by_name = {_bare(column): column for column in columns} | {column.lower(): column for column in columns}
+    fullest = 0
+    for skip, names in _first_rows(sample, delimiter):
+        width = len(names)
+        while len(names) > len(columns) and not names[-1]:
+            names.pop()
+        named = [by_name.get(name.strip().lower(), by_name.get(_bare(name))) for name in names]
+        count = _count(names)
+        if 2 * len(set(named) - {None}) > count > fullest:
+            return Header(skip, names, named, width - len(names))
+        fullest = max(fullest, count)
+    return None
+
+
+def undetected(sample: Sample, delimiter: str | None = None) -> str:
+    """Return the options of COPY for a file whose format DuckDB cannot detect, because its lines differ in width."""
+    grid = take_grid(sample, delimiter)
+    if grid is None or grid.delimiter in (",", delimiter):
+        return "AUTO_DETECT false"
+    return f"AUTO_DETECT false, DELIMITER {quote_string(grid.delimiter)}"
+
+
+def lines_above_header(sample: Sample) -> int:
+    """Return how many lines of a title there are above the header of a file whose columns are not known."""
+    rows = _first_rows(sample, None)
+    at = max(range(len(rows)), key=lambda at: _count(rows[at][1]), default=0)
+    if not at:
+        return 0
+    above, (skip, names), below = [row for _, row in rows[:at]], rows[at], [row for _, row in rows[at + 1 :]]
+    if any(map(NUMBER.fullmatch, names)) or any(2 * _count(row) > _count(names) for row in above):
+        return 0
+    # A header with empty names looks like a title too, but then the next row is like the others.
+    has_numbers = any(all(map(NUMBER.fullmatch, values)) for values in zip(*below, strict=False))
+    return skip if has_numbers or all(len(row) < len(names) for row in above) else 0
+
+
+def _count(row: Sequence[str]) -> int:
+    return sum(bool(cell.strip()) for cell in row)
+
+
+def _first_rows(sample: Sample, delimiter: str | None) -> list[tuple[int, list[str]]]:
+    """Return the first rows, each after the number of lines above it."""
+    if (grid := take_grid(sample, delimiter)) is None:
+        return []
+    lines = StringIO(next(sample.whole_lines()).decode("utf-8-sig", "replace"), newline="")
+    rows = zip(range(_ROWS_TO_SEARCH), numbered_rows(lines, grid.delimiter), strict=False)
+    return [(line - 1, row) for _, (line, row) in rows if row is not None and _count(row)]
+
+
+def _bare(name: str) -> str:
+    """Return a name without its case and punctuation, so that `Order ID` matches `order_id`."""
+    return _NO_LETTERS.sub("", name).lower() or name
