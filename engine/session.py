@@ -468,6 +468,7 @@ class Session:
         from .running.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
 
         _warn_of_lookups()
+        self.resume()
         if self.client.protocol != EMBEDDED:
             permission.check(self.context, Statement(sql))
         return find_lookup(self.context, sql)

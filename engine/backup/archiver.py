@@ -26,6 +26,7 @@ from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
 from ..catalog.archiving import ArchiveSettings
 from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError, OperationalError, invariant
 from ..forking import stays_here
+from ..gateway.connections.table_locks import DdlScope
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..replication.failures import not_primary
@@ -159,7 +160,7 @@ class Archiver:
             )
         with gateway.writing() as transactions:
             transactions.lock_timeout_s = DDL_WAIT_S
-            with transactions.defining(temporary=False), gateway.write_lock:
+            with transactions.defining(lambda: DdlScope(is_global=True)), gateway.write_lock:
                 settings = replace(gateway.catalog.archive, capture=changed(gateway.catalog.archive.capture))
                 gateway.catalogs.publish(replace(gateway.catalog.next_version(), archive=settings))
         interruption.go_on()

@@ -152,15 +152,36 @@ def closed_names(catalog: Catalog) -> set[str]:
 
 
 def is_confined(catalog: Catalog) -> bool:
-    """Whether what is uncommitted is nothing to the rows of other tables than those of `locked_names`.
+    """Whether uncommitted DDL affects only the statements that use one of the `locked_names`.
 
-    Macros, types, triggers and sequences can be: defaults, checks and the logs call them, whatever a statement says.
+    Triggers and changes to existing macros, types and sequences can affect others: defaults, checks and the WAL call
+    them, whatever a statement says.
     """
     if catalog.uncommitted is None:
         return True
-    changed = {one.kind for one in _changed_definitions(catalog)}
-    has_triggers = any(one.kind == "TRIGGER" for one in catalog.definitions)
-    return changed <= {"SCHEMA", "VIEW"} and not has_triggers and not catalog.uncommitted.sequences_at(0)
+    before = {*catalog.uncommitted.levels[0].before.definitions}
+    return not catalog.uncommitted.sequences_at(0) and not any(
+        one.kind == "TRIGGER" or (one in before and one.kind not in ("SCHEMA", "VIEW"))
+        for one in _changed_definitions(catalog)
+    )
+
+
+def redefined(before: Catalog, after: Catalog) -> set[Key]:
+    """Return the objects that a plan made by the second catalog cannot read in a snapshot of the first."""
+    changed = set[Key]()
+    if before.tables is not after.tables or before.grouped is not after.grouped:
+        old, new = ({one.key: _storage(one) for one in state.listed_tables()} for state in (before, after))
+        changed |= {key for key in old.keys() | new.keys() if old.get(key) != new.get(key)}
+    definitions = {*before.definitions} ^ {*after.definitions}
+    changed |= {one.key[1:] for one in definitions if one.kind not in ("SCHEMA", "TRIGGER")}
+    old_sequences, new_sequences = (
+        {(one.key, one.sql) for one in state.sequences} for state in (before, after)
+    )
+    return changed | {key for key, _ in old_sequences ^ new_sequences}
+
+
+def _storage(table: Table) -> object:
+    return table.columns, table.placements, table.strategy.key
 
 
 def locked_names(catalog: Catalog) -> set[str]:

@@ -161,7 +161,7 @@ class Gateway:
         self.instance_in_any_state = instance
         """For the restart and for closing. All others use `instance`."""
         self.transactions.memory.attach(instance, duck.options_of(instance)[1])
-        self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
+        self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version, self.write_lock)
         self.transactions.indexes_written = self.expression_indexes.written
         self.shard_files = ShardFiles(self.directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)

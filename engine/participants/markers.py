@@ -23,6 +23,12 @@ NUMBERED = '"duckraft with rowid"'
 LOCKED = " /* rows locked */"
 """After the first word of DML: the transaction holds the locks of all rows that it writes."""
 
+FOR_DDL = " /* for DDL */"
+"""After LOCK: the tables are locked as DDL locks them. Groups of earlier releases take an ordinary lock."""
+
+TABLE_FENCE, GLOBAL_FENCE = "duckraft table fence", "duckraft fence"
+"""Types that a fence creates and drops. Coordinators of earlier releases use the second, and lock no tables first."""
+
 PLANNED = " /* planned */"
 """After SELECT: a fragment, which runs as it is over all shards. After HOLD: only fragments follow."""
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ..errors import DataError, ProgrammingError
 from ..gateway.connections.carrying import described
 from ..gateway.connections.locked_rows import Key, LockedRows, lock_order
+from ..gateway.connections.table_locks import Uses
 from ..results.arrow import ArrowRows
 from ..results.result import Result
 from ..sharding.keys import types_of
@@ -56,7 +57,9 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     call, name, *arguments = decoded(request)
     transactions = connections.transactions
     transactions.check_usable()
-    transactions.lock_catalog()
+    key = (name[0].lower(), name[1].lower())
+    uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
+    transactions.lock_tables(lambda: uses)
     transactions.snapshots.let_go()
     transactions.write_sets.spill()
     table = gateway.catalog.table(*name)

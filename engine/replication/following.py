@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ..catalog.model import Catalog
+from ..catalog.uncommitted import redefined
 from ..errors import Error
 from ..gateway.gateway import Gateway
 from ..gateway.showing import hide_gone, make_schemas, show_change
@@ -25,6 +26,9 @@ def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_sho
         gateway.shard_files.follow(after)
         _finish_logs(gateway, before, after)
         save()
+        # Once for the statements that run meanwhile, and once for the snapshots that are taken meanwhile.
+        if changed := redefined(before, after):
+            gateway.transactions.note_ddl(changed)
         gateway.catalogs.adopt(after)
         new = [each for each in after.definitions if each not in before.definitions]
         for each in new:
@@ -36,6 +40,8 @@ def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_sho
             hide_gone(gateway, before, replace(before, definitions=after.definitions))
             make_schemas(gateway, after)
             gateway.views.await_definitions(each for each in new if each.kind in ("TYPE", "MACRO"))
+        if changed:
+            gateway.transactions.note_ddl(changed)
 
 
 def _finish_logs(gateway: Gateway, before: Catalog, after: Catalog) -> None:

@@ -23,6 +23,8 @@ from ..catalog.store import decode as decode_catalog
 from ..errors import Error, LogDamagedError
 from ..gateway.gateway import Gateway
 from ..running.defining.dropped_indexes import warn
+from ..running.defining.row_versions import is_about_rows, may_be_from_old_versions, rewrite
+from ..sql.target import name_of_target
 from ..storage import duck, settings, shard
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.operations import Operation, apply, joined, of_commit
@@ -166,7 +168,7 @@ class Replay:
     def _insist(self, change: Change) -> None:
         """Apply one commit, however often it takes. Raises BaseBackupNeededError, or LogDamagedError for one that this
         version cannot read: then the files of another node would be of no use either."""
-        ends_at, restarts = time.monotonic() + _PATIENCE_S, 0
+        ends_at, restarts, has_rewritten = time.monotonic() + _PATIENCE_S, 0, False
         while True:
             try:
                 self._apply([change])
@@ -178,6 +180,9 @@ class Replay:
                 if (was_restarted and restarts < _MOST_RESTARTS) or self._finds_room_after(error):
                     ends_at = time.monotonic() + _PATIENCE_S
                     continue
+                if is_about_rows(error) and not has_rewritten and self._rewrite_for(change, error):
+                    has_rewritten = True
+                    continue
                 if error.sqlstate != "40001" or time.monotonic() > ends_at:
                     raise BaseBackupNeededError(
                         f"could not apply Raft log entry {change.index} on this node: {error.message}",
@@ -187,6 +192,14 @@ class Replay:
                 time.sleep(_AGAIN_S)
             else:
                 return
+
+    def _rewrite_for(self, change: Change, error: Error) -> bool:
+        """Rewrite the tables of DDL that has failed over the row versions of this node's readers; whether any was."""
+        texts = (one.sql for part in self._by_shard([change]).values() for one in _decoded(part))
+        names = {name[-2:] for sql in texts if _DEFINITION.match(sql) and (name := name_of_target(sql))}
+        tables = filter(None, map(self._gateway.find_table, names))
+        hindered = [table for table in tables if may_be_from_old_versions(self._gateway, table, error)]
+        return bool(hindered) and all(rewrite(self._gateway, table) for table in hindered)
 
     def _apply(self, changes: Sequence[Change]) -> None:
         self._was_restarted()

@@ -8,9 +8,13 @@ all its shards for the transaction, by the locks that changes of rows take.
 
 from __future__ import annotations
 
+from functools import partial
+
 from ..errors import ProgrammingError
 from ..gateway import composed
 from ..gateway.composed import Composed
+from ..gateway.connections.table_locks import DdlScope, FindUses
+from ..participants.markers import FOR_DDL, is_coordinator
 from ..results.result import Result
 from ..sql.advisory import AdvisoryAction, AdvisoryCall, Scope, parse_advisory
 from ..sql.fingerprint import number_parameters
@@ -23,6 +27,7 @@ from ..types import Column, Parameters, quote_string
 from .context import Context
 from .holding import refusal
 from .reading import queries
+from .used_tables import uses_of
 
 TOKEN = Column("token", "BIGINT")
 """What LOCK RESOURCE tells of a lock with a time to live."""
@@ -53,8 +58,12 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
                 return Result((TOKEN,), "LOCK", rows=[(token,)], rowcount=1)
         case UnlockResource():
             _unlock_resource(context, asked)
+        case LockTable() if statement.text.startswith(f"LOCK{FOR_DDL}") and is_coordinator(
+            context.gateway, context.client
+        ):
+            _lock_for_ddl(context, DdlScope(uses_of(context, statement).written))
         case LockTable():
-            _lock_table(context, asked)
+            _lock_table(context, asked, partial(uses_of, context, statement))
     return Result((), "UNLOCK" if isinstance(asked, UnlockResource) else "LOCK")
 
 
@@ -136,7 +145,18 @@ def _unlock_resource(context: Context, statement: UnlockResource) -> None:
     )
 
 
-def _lock_table(context: Context, statement: LockTable) -> None:
+def _lock_for_ddl(context: Context, scope: DdlScope) -> None:
+    """Wait for the users of tables that a coordinator is about to change. A transaction block keeps the locks."""
+    transactions = context.connections.transactions
+    with transactions.changing("") as transaction:
+        transaction.is_counted &= not transaction.implicit
+        transactions.definitions.acquire(transaction, scope.locks)
+        if not transaction.implicit:
+            # The DDL may add a constraint that only the metadata group knows, and that an old snapshot cannot check.
+            transactions.shared.note_ddl(scope.changed, transaction)
+
+
+def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
     from ..participants.lookup import participant_of  # Late: it needs the planner.
 
     transactions = context.connections.transactions
@@ -149,7 +169,7 @@ def _lock_table(context: Context, statement: LockTable) -> None:
         )
     if statement.mode is not TableMode.ACCESS_SHARE and not transactions.is_remote:
         transactions.shared.check_takes_changes(transaction)
-    transactions.lock_catalog()
+    transactions.lock_tables(uses)
     for name, position in zip(statement.tables, statement.positions, strict=True):
         table = context.gateway.find_placed(name)
         if table is None:

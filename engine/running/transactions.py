@@ -341,7 +341,7 @@ def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> 
     elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
         raise snapshot_under_locks()
     elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
-        transactions.lock_catalog(reads=True)
+        transactions.lock_tables(reads=True)
         transactions.write_sets.spill()
         transactions.snapshots.hold_now(transaction, is_gateway_only=is_for_fragments)
     return Result((), verb)

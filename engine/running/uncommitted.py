@@ -1,6 +1,6 @@
 """Statements meet definitions that a transaction has changed and not committed: they wait for its end.
 
-A statement looks at the catalog before it begins, and again when it has the catalog's lock or, if it takes none, its
+A statement looks at the catalog before it begins, and again when it has its table locks or, if it takes none, its
 snapshot.
 Promises: no statement of another session reads rows, columns, views or macros that are not committed, or changes rows
 that an undoing would lose. A table that is not there for it yet is missed at once, as in PostgreSQL.
@@ -13,6 +13,7 @@ import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Set
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import product
 
 from ..catalog.model import Catalog
@@ -26,7 +27,7 @@ from ..errors import (
     SerializationError,
 )
 from ..gateway.connections.reach import reached, sayer
-from ..gateway.home import HOME
+from ..gateway.connections.table_locks import check_not_redefined
 from ..gateway.mentions import Mention, mentions
 from ..lazy import regex
 from ..participants.markers import is_coordinator
@@ -34,13 +35,14 @@ from ..results.result import Result
 from ..sql.classify import StatementKind
 from ..sql.statement import Statement
 from ..sql.target import name_of_target
-from ..storage import duck, interruption
+from ..storage import interruption
 from ..storage.rows import HANDED_IN
-from ..transactions.transaction import Transaction
-from ..transactions.transactions import CATALOG
+from ..transactions.transaction import State, Transaction
+from ..transactions.transactions import is_table_lock
 from ..types import Parameters
 from .context import Context
 from .switches import MovedError
+from .used_tables import uses_of, with_foreign_texts
 
 _STEP_S = 0.005
 _READ_NOTHING = frozenset(
@@ -52,7 +54,6 @@ _READ_NOTHING = frozenset(
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
-_IS_FOREIGN = f"NOT internal AND database_name NOT IN ('{HOME}', 'system')"
 _TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
 """How the names of the functions begin that are told by an argument what they use."""
 
@@ -71,16 +72,24 @@ def run_committed(
     own.definitions.admitted_version = catalog.version
     if own.current is not None and own.current.unseen:
         check_seen(context, own.current, statement)
+    _check_not_redefined(context, statement)
     try:
         result = run(context, statement, parameters)
     except DeadlockError:
         if own.current is None and _has_given_way(context, statement):
             raise MovedError from None
         raise
-    except ProgrammingError:  # It may have missed what was being undone.
+    except ProgrammingError:  # It may have missed what was being undone, or is newer than its snapshot.
+        _check_not_redefined(context, statement)
         if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
         raise
+    if statement.kind is StatementKind.QUERY and catalogs.in_force is not catalog:
+        try:  # A replica replays DDL without waiting for table locks.
+            _check_not_redefined(context, statement)
+        except SerializationError:
+            result.close()
+            raise
     if catalogs.uncommitted_version > catalog.version and _was_overtaken(context, statement, catalog):
         result.close()
         if statement.kind is StatementKind.QUERY:
@@ -123,16 +132,25 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
         )
 
 
-def _has_given_way(context: Context, statement: Statement) -> bool:
-    """Whether a change without BEGIN was undone only since it held the catalog, and can run once more.
+def _check_not_redefined(context: Context, statement: Statement) -> None:
+    transaction = context.connections.transactions.current
+    if transaction is None or not transaction.redefined or statement.kind in _READ_NOTHING:
+        return
+    # At READ COMMITTED, a write ends the snapshot that HOLD SNAPSHOT has taken.
+    if transaction.state is State.ACTIVE and (transaction.snapshot is not None or _only_reads(statement)):
+        check_not_redefined(transaction, partial(uses_of, context, statement))
 
-    It has waited for rows of a transaction, which then came to a definition and waited for all who write.
+
+def _has_given_way(context: Context, statement: Statement) -> bool:
+    """Whether a change without BEGIN was undone only since it held a table lock, and can run once more.
+
+    It has waited for rows of a transaction, which then came to a definition and waited for the writers of its table.
     """
     if statement.kind not in _CHANGES or HANDED_IN in statement.written:
         return False
     last = context.connections.transactions.shared.locks.deadlocks()
     return any(
-        one.at >= context.execution.started_at and CATALOG in (wait.resource for wait in one.waits)
+        one.at >= context.execution.started_at and any(is_table_lock(wait.resource) for wait in one.waits)
         for one in last
     )
 
@@ -210,12 +228,12 @@ def _only_reads(statement: Statement) -> bool:
 
 
 def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
-    """Whether a statement without the catalog's lock may have read what was uncommitted, or still is."""
+    """Whether a statement without table locks may have read what was uncommitted, or still is."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
     now = catalogs.in_force
     if catalogs.uncommitted_version <= begun.version:
         return False
-    if not _only_reads(statement) or (current is not None and current.keeps_definitions):
+    if not _only_reads(statement) or (current is not None and not current.isolation.sees_anew):
         return False
     renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
     gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
@@ -228,7 +246,7 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
-    text = _with_foreign(context, text)
+    text = with_foreign_texts(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():
         return sorted(names)
     says = sayer(text, context.gateway.catalog)
@@ -241,23 +259,6 @@ def _mentioned(context: Context, statement: Statement) -> list[Mention]:
         with suppress(Error), context.gateway.asking(about_rows=False) as connection:
             return mentions(connection, [statement.text])[0]
     return []
-
-
-def _with_foreign(context: Context, text: str) -> str:
-    """A text, followed by those of the temporary and attached views and macros that it may use."""
-    waiting = list(context.connections.transactions.definitions.temporary_texts.items())
-    if context.gateway.has_foreign_functions:
-        # Not on the session's connection, where the rows of the statement may be waiting.
-        with context.gateway.asking(about_rows=False) as connection:
-            waiting += duck.rows(
-                connection,
-                f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"
-                f" function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
-            )
-    while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
-        text = "\n".join([text, *(sql for _, sql in used)])
-        waiting = [one for one in waiting if one not in used]
-    return text
 
 
 def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:

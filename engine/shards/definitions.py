@@ -252,6 +252,19 @@ def children_of(connection: duck.Connection, table: Table) -> list[str]:
     return [name for (name,) in found]
 
 
+def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
+    """Whether a shard of the table still stores rows that were deleted."""
+    stored = f"SELECT estimated_size FROM system.main.duckdb_tables() WHERE {OF_TABLE}"
+    return any(
+        duck.rows(
+            connection,
+            f"SELECT system.main.count_star() < ({stored}) FROM {shard_table(table, number)}",
+            _place(table, number),
+        )[0][0]
+        for number in range(len(table.placements))
+    )
+
+
 def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
     """(schema, name), folded, of the tables at either end of a foreign key that DuckDB keeps."""
     found = duck.rows(

@@ -104,8 +104,8 @@ def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None,
             return "rows", schema, table, shard, None
         case (("rows", str(schema), str(table), int(shard)), key):
             return "key", schema, table, shard, key_text(key)
-        case ("keys", str(schema), str(table)):
-            return "keys", schema, table, None, None
+        case ("keys" | "relation" as kind, str(schema), str(table)):
+            return str(kind), schema, table, None, None
         case (("keys", str(schema), str(table)), (columns, *value)):
             return "keys", schema, table, None, f"({columns})=({key_text(tuple(value))})"
         case ("unique", str(schema), str(table), name):
@@ -172,8 +172,8 @@ TABLES = (
             Shown(
                 "kind",
                 "VARCHAR",
-                "`catalog`, `definitions` (uncommitted DDL), `rows` (of a shard), `key`, `keys` (foreign key "
-                "targets), `unique` (unique key values), `advisory`",
+                "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
+                "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
             ),
             Shown("table_schema", "VARCHAR", "locked table"),
             Shown("table_name", "VARCHAR", "locked table"),

@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from ..errors import Error, OperationalError, invariant
+from ..errors import Error, OperationalError, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ..sql.names import object_name
@@ -87,10 +88,13 @@ class ExpressionIndex:
 class ExpressionIndexes:
     """Those of a database that may refuse a row. Safe for threads.
 
-    version: gives another number whenever definitions have changed.
+    version: gives another number whenever definitions have changed. ddl_lock: is held while DDL changes shards.
     """
 
-    def __init__(self, instance: duck.Connection, version: Callable[[], int]) -> None:
+    def __init__(
+        self, instance: duck.Connection, version: Callable[[], int], ddl_lock: AbstractContextManager[None]
+    ) -> None:
+        self._ddl_lock = ddl_lock
         self._instance = instance
         self._version = version
         self._known: tuple[int, Mapping[Hashable, Sequence[ExpressionIndex]]] = (-1, {})
@@ -117,7 +121,11 @@ class ExpressionIndexes:
         version, known = self._known
         if version != self._version():
             version = self._version()
-            known = self._read()
+            try:
+                known = self._read()
+            except ProgrammingError:  # DuckDB lists no indexes while one is on a table that is not committed.
+                with self._ddl_lock:
+                    known = self._read()
             self._known = version, known
         return known
 

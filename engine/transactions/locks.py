@@ -8,7 +8,7 @@ Promises:
 - Two locks whose modes conflict are never held by two sessions at the same time.
 - Queues are fair: nobody is granted a lock before one who has waited longer and conflicts with it. The exceptions: who
   holds the resource already goes before those who wait for what it holds, since they cannot go first in any case;
-  and `overtake`, which ends a deadlock that is nothing but the order of a queue.
+  and `overtake`, which ends a deadlock that is nothing but the order of a queue, or passes a request that yields.
 - Every call that may let somebody go on returns the requests that it has granted, and it grants all it can.
 - Nothing waited for costs a few dictionary look-ups.
 
@@ -32,6 +32,11 @@ Resource = tuple[Hashable, ...]
 def rows_on(table: tuple[str, str], shard: int) -> Resource:
     """What stands for the rows of a table on a shard of the database. table: its schema and name, folded."""
     return ("rows", *table, shard)
+
+
+def relation(key: tuple[str, str]) -> Resource:
+    """Return the resource for the definition of a table, view or sequence. key: its schema and name, folded."""
+    return ("relation", *key)
 
 
 class Mode(IntEnum):
@@ -104,6 +109,7 @@ class Request:
 
     transaction: what is lost if it gives up: its owner, or the transaction that the session is in. mode: what is
     asked for, beyond what it may hold already. since: seconds since 1970. error: why it must give up, if it must.
+    yields: whether later requests may overtake it while it waits for a long transaction.
     """
 
     owner: str
@@ -114,6 +120,7 @@ class Request:
     since: float
     granted: bool = False
     error: Error | None = None
+    yields: bool = False
 
 
 @dataclass(slots=True, eq=False)

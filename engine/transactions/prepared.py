@@ -46,7 +46,7 @@ from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, 
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .key_locks import referred
-from .locks import Mode, Resource
+from .locks import Mode, Resource, relation
 from .transaction import State, Transaction
 from .write_set import RowLayout, WriteSet
 from .writer import LARGE_BYTES, ShardWriter
@@ -321,7 +321,7 @@ class PreparedTransactions:
             self._locks.enlist(one.id, one.session)
         known.write_sets = None
         _settle(known, head)  # Else a session is about to learn that it is prepared.
-        for resource, mode in head.locks:
+        for resource, mode in (*head.locks, *_missing_table_locks(head)):
             self._locks.acquire(head.transaction, resource, mode, wait="nowait")
 
     def forget(self) -> None:
@@ -343,6 +343,14 @@ class PreparedTransactions:
         transaction.state = State.ENDED
         self._active.pop(transaction.id, None)
         self._locks.release_all(transaction.id)
+
+
+def _missing_table_locks(head: Head) -> set[tuple[Resource, Mode]]:
+    """Return the table locks for a transaction of an earlier release, which has only the catalog lock."""
+    if any(resource[0] == "relation" for resource, _ in head.locks):
+        return set()
+    tables = (one for one, _ in head.locks if one[0] in ("rows", "keys", "unique"))
+    return {(relation((str(one[1]), str(one[2]))), Mode.INTENTION_EXCLUSIVE) for one in tables}
 
 
 def _session(name: str) -> str:

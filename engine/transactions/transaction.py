@@ -42,14 +42,15 @@ class Transaction:
     empty one is the cluster's. sequence: up to where the cluster's log has what it has committed; 0 for nothing.
     write_sets: by shard, its writes that DuckDB does not have yet.
     has_looked: whether it has read or written. keeps_definitions: whether
-    nobody can change them before it ends. statement: the one that runs, or ran last. committed: whether it ended so.
+    it has the catalog lock. statement: the one that runs, or ran last. committed: whether it ended so.
     is_counted: False if another one has to run its statement. is_decided: whether another database has decided that it
     commits, so that nothing holds it. phases: of its commit, each with when it began, in seconds since 1970.
     prepared_shards: those that it has changed, once it is prepared by name. on_committed: called when others see what
     it has done, before anybody gets its locks. left_out: at REPEATABLE READ, once its moment is settled, the groups of
     nodes that could not be reached then. log_id: under which the logs have what its writers do; its id, unless it has
     committed a part. defines: whether it has changed definitions. unseen: the tables, by key, that its snapshot does
-    not show as they were when it began. catalog_version: the one in force then.
+    not show as they were when it began. catalog_version: the one in force then. redefined: while it has a snapshot,
+    the keys of the objects that DDL has changed since; other threads add to it.
     """
 
     id: str
@@ -82,6 +83,7 @@ class Transaction:
     catalog_version: int = 0
     generation: int = 0
     """That of the supervisor when it began. It cannot commit in another."""
+    redefined: set[tuple[str, str]] | None = None
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id

@@ -52,9 +52,9 @@ _QUIET_S = 0.25
 """A query over groups that is still held up in another one tries again sooner than this."""
 
 CATALOG = ("catalog",)
-"""The resource that statements hold whose tables must stay as they are, and exclusively those that change them."""
+"""Every transaction with table locks shares this resource. A change that can affect any table locks it exclusively."""
 DEFINITIONS = ("definitions",)
-"""The resource of the one transaction that has changed definitions and not ended, for which others wait."""
+"""The resource of the one transaction that is running DDL, or has run some and has not ended."""
 
 STANDBY = "standby"
 """What stands for the session in which a standby makes the commits of its source."""
@@ -72,11 +72,11 @@ class Undo(Protocol):
     def settle(self) -> None:
         """Keep or undo them, if their transaction has ended and that is still to be done."""
 
-    def make_way(self) -> None:
-        """Wait a moment, if a transaction has just changed definitions: it is likely to change more."""
+    def admit(self, keys: Set[tuple[str, str]], version: int) -> None:
+        """Keep a statement that has just locked these objects away from uncommitted DDL.
 
-    def check_admitted(self, version: int) -> None:
-        """Have a statement begin anew that was let in by the catalog of this version, and would not be now."""
+        version: that of the catalog by which it was admitted. It begins again if that no longer suffices.
+        """
 
 
 class Transactions:
@@ -103,6 +103,8 @@ class Transactions:
         self.layout: Callable[[], int] = lambda: 0
         """Gives the number of the layout in force."""
         self.catalog_version: Callable[[], int] = lambda: 0
+        self.schema_changes = 0
+        """How often `note_ddl` was called."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
         self.staged = StagedWrites(time.monotonic)
@@ -266,9 +268,17 @@ class Transactions:
         return transaction
 
     def would_delay_ddl(self) -> bool:
-        """Whether a long transaction has the catalog lock. DDL would wait for it, and all writers for the DDL."""
+        """Whether a long transaction has the catalog lock, for which DDL that excludes all others would wait."""
         long_ago = time.time() - DDL_WAIT_S
         return any(one.keeps_definitions and one.started_at < long_ago for one in list(self.active.values()))
+
+    def note_ddl(self, keys: Set[tuple[str, str]], author: Transaction | None = None) -> None:
+        """Record that DDL has changed these objects, which the snapshots of other transactions must not use."""
+        self.schema_changes += 1
+        for transaction in list(self.active.values()):
+            is_author = transaction is author or self.locks.holds(transaction.id, DEFINITIONS, Mode.EXCLUSIVE)
+            if (redefined := transaction.redefined) is not None and not is_author:
+                redefined.update(keys)
 
     def check_takes_changes(self, transaction: Transaction) -> None:
         """Raise OperationalError (25006) in a standby, unless the transaction is its source's."""
@@ -320,7 +330,7 @@ class Transactions:
     def binds(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
         """Whether a transaction has changes or locks, which only the node has on which it began."""
         return bool(transaction.writers or transaction.write_sets or transaction.defines) or any(
-            resource != CATALOG and (counts_advisory or resource[0] != "advisory")
+            not is_table_lock(resource) and (counts_advisory or resource[0] != "advisory")
             for resource in self.locks.held(transaction.id)
         )
 
@@ -457,6 +467,11 @@ class Transactions:
         """One more transaction has ended so."""
         with self._counting:
             self.outcomes[outcome] += 1
+
+
+def is_table_lock(resource: Resource) -> bool:
+    """Whether a lock only keeps DDL away."""
+    return resource == CATALOG or resource[0] == "relation"
 
 
 def note_append(transaction: Transaction, table: Table, shard: int) -> None:

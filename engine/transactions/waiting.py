@@ -12,7 +12,7 @@ import math
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field
 from typing import Literal
 
@@ -21,7 +21,7 @@ from ..lazy import dataclass
 from ..storage import interruption
 from . import deadlock
 from .deadlock import Deadlock
-from .locks import LockInfo, LockTable, Mode, Request, Resource
+from .locks import Holding, LockInfo, LockTable, Mode, Request, Resource
 
 IfTaken = Literal["wait", "nowait", "skip"]
 """What to do about a lock that others have: wait for it, raise, or do without."""
@@ -31,6 +31,9 @@ _AGAIN_S = 1.0
 
 GRACE_S = 10.0
 """How long a request waits for a revocable lock before its holder is rolled back."""
+
+YIELD_S = 1.0
+"""How long a lock must have been held before a request that yields stops delaying the later ones."""
 
 _REMEMBERED = 64
 
@@ -88,10 +91,12 @@ class Locks:
         *,
         timeout_s: float | None = None,
         wait: IfTaken = "wait",
+        yields: bool = False,
     ) -> bool:
         """Take a lock, in addition to what the owner holds already. False if it was taken and is to be skipped.
 
-        owner: a transaction or a session. timeout_s: how long to wait; None for as long as it takes.
+        owner: a transaction or a session. timeout_s: how long to wait; None for as long as it takes. yields:
+        as in `Request`.
         Raises LockTimeoutError (also for "nowait"), DeadlockError, QueryCanceledError, and what `kill` was given.
         """
         now = time.time()
@@ -105,6 +110,7 @@ class Locks:
                 request = self._table.request(owner, resource, mode, now)
                 taken = False
                 if request is not None:
+                    request.yields = yields
                     self._wakers[request] = threading.Event()
         if request is not None:
             self._wait(request, timeout_s)
@@ -114,6 +120,15 @@ class Locks:
                 hint="Another session holds the lock. See SHOW LOCKS.",
             )
         return not taken
+
+    def try_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
+        """Take all these locks if none needs a wait, or else none, and return which. Raises as `acquire`."""
+        for count, (resource, mode) in enumerate(wanted):
+            if not self.acquire(owner, resource, mode, wait="skip"):
+                for taken in wanted[:count]:
+                    self.release(owner, *taken)
+                return False
+        return True
 
     def release(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
         """Give one acquisition in this mode back; without a mode, all of the resource. False if it was not held."""
@@ -149,6 +164,11 @@ class Locks:
         """Whether an owner has acquired a resource in this mode."""
         with self._mutex:
             return self._table.holds(owner, resource, mode)
+
+    def missing(self, owner: str, wanted: Iterable[tuple[Resource, Mode]]) -> list[tuple[Resource, Mode]]:
+        """Return those of the locks that an owner has not acquired."""
+        with self._mutex:
+            return [lock for lock in wanted if not self._table.holds(owner, *lock)]
 
     def held(self, owner: str) -> dict[Resource, Mode]:
         """What an owner holds."""
@@ -191,6 +211,7 @@ class Locks:
         try:
             with interruption.woken_by_stop(event.set):
                 self._end_deadlocks(request)
+                self._pass_yielding(request)
                 while not request.granted:
                     if request.error is not None:
                         raise request.error
@@ -200,6 +221,7 @@ class Locks:
                         self._give_up(request)
                     elif not event.wait(min(left_s, _AGAIN_S)):
                         self._end_deadlocks(request)
+                        self._pass_yielding(request)
                         if time.monotonic() - begun >= GRACE_S:
                             self._revoke_blockers(request)
                     event.clear()
@@ -230,6 +252,21 @@ class Locks:
                 else:
                     self._deadlocks.append(found)
                     self._refuse(deadlock.youngest(circle), _deadlock_error(found))
+
+    def _pass_yielding(self, request: Request) -> None:
+        """Grant a request that waits only behind ones that yield, if these are waiting for long transactions."""
+        now = time.time()
+
+        def is_stalled(other: Holding | Request) -> bool:
+            return (
+                isinstance(other, Request)
+                and other.yields
+                and any(one.since <= now - YIELD_S for one in self._table.blockers(other))
+            )
+
+        with self._mutex:
+            if self._table.is_waiting(request) and all(map(is_stalled, self._table.blockers(request))):
+                self._table.overtake(request, now)
 
     def _revoke_blockers(self, request: Request) -> None:
         with self._mutex:
@@ -281,6 +318,8 @@ def resource_text(resource: Resource) -> str:
             return f"value ({key_text(value)}) of the unique key {name} of {schema}.{table}"
         case ("advisory", *name):
             return f"resource {', '.join(map(repr, name))}"
+        case ("relation", schema, name):
+            return f"relation {schema}.{name}"
         case ("catalog",):
             return "the catalog"
         case _:

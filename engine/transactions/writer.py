@@ -45,8 +45,8 @@ class ShardWriter:
         self.number = store.number
         self.connection = connection
         self.transaction = transaction
-        self.base: tuple[int, int] | None = None
-        """How many commits of the shard, and of the reference tables, its snapshot shows; None if nobody asks."""
+        self.base: tuple[int, int, int] | None = None
+        """The commits of the shard and of the reference tables, and the DDL, that its snapshot shows, as counts."""
         self.is_open = False
         self.rows: WriteSet | None = None
         """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""

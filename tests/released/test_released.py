@@ -162,5 +162,6 @@ def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp
         assert rows(session, "FROM local") == []
         session.execute("SET lock_timeout = '1ms'")
         assert error_of(session, "DELETE FROM local").sqlstate == "55P03"
+        assert error_of(session, "ALTER TABLE local ADD n INTEGER").sqlstate == "55P03"
         session.execute("COMMIT PREPARED 'load'")
         assert rows(session, "SELECT s, count(*) FROM local GROUP BY s") == [("xy", 1000)]

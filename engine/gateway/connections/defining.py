@@ -1,17 +1,17 @@
-"""A session's transaction changes definitions: it has the catalog alone for each change, and its rows go before that.
+"""The locks of a session's DDL, and the rows that its transaction has written before.
 
 A change of definitions reads and writes the shards by several connections, which see only what is committed. So what
 the transaction has written until then is committed for it, and is undone with the definitions. A *level* begins with
 the first change, and with the first behind each savepoint; going back to a savepoint is undoing its level, and making
 again what the writers had done by then.
-Promises: from its first change to its end nobody else changes definitions. Nobody else writes either, unless `share`
-was called since its last change.
+Promises: from its first change to its end nobody else changes definitions. Nobody else writes the tables that
+it has changed, or has written before a change.
 Leaves to others: the way back (`Undo`), and that nobody uses what is not committed (`running/uncommitted.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
@@ -22,14 +22,17 @@ from ...lazy import dataclass
 from ...storage import interruption
 from ...storage.operations import Operation
 from ...threads import start_thread
-from ...transactions.locks import Mode, Resource
+from ...transactions.locks import Mode
 from ...transactions.snapshots import Locked
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import CATALOG, DEFINITIONS, Undo, tables_of
 from .savepoints import Savepoint, Savepoints
+from .table_locks import DdlScope, Lock, Uses
 
 if TYPE_CHECKING:
     from .transactions import SessionTransactions
+
+_TURN: Lock = (DEFINITIONS, Mode.EXCLUSIVE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,28 +72,53 @@ class Defining:
             raise InternalError("DDL ran in a transaction without rollback state")
         return undo
 
-    def keep_as_they_are(self, transaction: Transaction) -> None:
-        """Have nobody else change definitions before a transaction ends. Raises errors.Error."""
-        shared = self._transactions.shared
-        if shared.definitions is not None and not transaction.implicit:
-            shared.definitions.make_way()
-        self._acquire(transaction, CATALOG, Mode.INTENTION_EXCLUSIVE)
-        if shared.definitions is not None and self.transaction is None:
-            try:
-                shared.definitions.settle()
-                shared.definitions.check_admitted(self.admitted_version)
-            except BaseException:
-                shared.locks.release(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE)
-                raise
+    def check_committed(self, uses: Uses) -> None:
+        """Check that a statement that has just got table locks meets no uncommitted DDL. Raises errors.Error."""
+        undo = self._transactions.shared.definitions
+        if undo is not None and self.transaction is None:
+            undo.admit(uses.keys, self.admitted_version)
 
-    def have_alone(self, transaction: Transaction) -> None:
-        """Have the catalog alone, with nothing uncommitted of others in it. Raises errors.Error."""
-        if self.transaction is None:
-            self.wait()  # First: all writers would queue behind a wait for the catalog.
-        self._acquire(transaction, CATALOG, Mode.EXCLUSIVE)
-        self._transactions.shared.show()  # What waits in memtables fits only the present definitions.
-        if (undo := self._transactions.shared.definitions) is not None:
-            undo.settle()
+    def lock(
+        self,
+        transaction: Transaction,
+        find_scope: Callable[[], DdlScope],
+        wait: Callable[[DdlScope], object] | None = None,
+    ) -> DdlScope:
+        """Take the locks for a DDL statement, and return its scope. Raises errors.Error.
+
+        Only one transaction runs DDL at a time. Unless it has already run some, it gives that turn up while it waits
+        for tables, and gives the tables up while it waits for the turn. So neither wait delays unrelated statements.
+        wait: waits for the transactions that other processes have open on the tables.
+        """
+        own, owner = self._transactions, transaction.id
+        locks, taken, has_waited = own.shared.locks, list[Lock](), False
+        transaction.check_may_write("DDL")
+        self._acquire(transaction, _TURN)
+        while True:
+            if own.shared.definitions is not None:
+                own.shared.definitions.settle()
+            scope = find_scope()
+            missing = locks.missing(owner, scope.locks)
+            if (has_waited or wait is None) and locks.try_all(owner, missing):
+                break
+            locks.release(owner, *_TURN)
+            self.acquire(transaction, missing)
+            taken += missing
+            if wait is not None:
+                wait(scope)
+            if not (has_waited := locks.try_all(owner, [_TURN])):
+                while taken:
+                    locks.release(owner, *taken.pop())
+                self._acquire(transaction, _TURN)
+        transaction.keeps_definitions = transaction.has_looked = True
+        own.shared.show()  # What waits in memtables fits only the present definitions.
+        own.check_layout()
+        return scope
+
+    def acquire(self, transaction: Transaction, wanted: Iterable[Lock]) -> None:
+        """Wait for locks of a `DdlScope`. Raises errors.Error."""
+        for lock in wanted:
+            self._acquire(transaction, lock)
 
     def wait(self) -> None:
         """Return when the transaction has ended that has changed definitions, if there is one. Raises errors.Error."""
@@ -100,27 +128,18 @@ class Defining:
             own.shared.locks.release(own.session, DEFINITIONS, Mode.SHARED)
             own.shared.definitions.settle()
 
-    def share(self, transaction: Transaction) -> None:
-        """Let others write until the transaction changes definitions again."""
-        self._acquire(transaction, CATALOG, Mode.INTENTION_EXCLUSIVE)
-        self._transactions.shared.locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
-
-    def _acquire(self, transaction: Transaction, resource: Resource, mode: Mode) -> None:
+    def _acquire(self, transaction: Transaction, lock: Lock) -> None:
         own = self._transactions
-        own.shared.locks.acquire(transaction.id, resource, mode, timeout_s=own.lock_timeout_s)
+        # Every statement would queue behind this one, for as long as any transaction stays open.
+        yields = lock == (CATALOG, Mode.EXCLUSIVE)
+        own.shared.locks.acquire(transaction.id, *lock, timeout_s=own.lock_timeout_s, yields=yields)
 
-    def lock(self, transaction: Transaction, is_affected: Callable[[str], bool]) -> None:
-        """Have the catalog alone, and all that the transaction has written at its writers. Raises errors.Error.
+    def prepare(self, transaction: Transaction, is_affected: Callable[[str], bool]) -> None:
+        """Give the writers all that the transaction has written, once its DDL has the locks. Raises errors.Error.
 
         is_affected: tells by their names the tables whose deferred keys have to be checked now.
         """
         own = self._transactions
-        transaction.check_may_write("DDL")
-        if own.shared.locks.held(transaction.id).get(CATALOG) is not Mode.EXCLUSIVE:
-            self.have_alone(transaction)
-            self._acquire(transaction, DEFINITIONS, Mode.EXCLUSIVE)
-            transaction.keeps_definitions = transaction.has_looked = True
-            own.check_layout()
         if transaction.snapshot is not None:
             transaction.unseen |= tables_of(own.shared.snapshots.changed_since(transaction.snapshot))
         own.snapshots.let_go()
@@ -130,8 +149,8 @@ class Defining:
             self._before_commit()
 
     def written(self, transaction: Transaction) -> frozenset[tuple[str, str]]:
-        """The keys of the tables of which its writers may have changed rows."""
-        return tables_of((whole for whole, _ in transaction.locked), self._transactions.writers().keys())
+        """The keys of the tables of which it may have changed rows."""
+        return tables_of((whole for whole, _ in transaction.locked), transaction.changed_shards)
 
     def begin_level(self, transaction: Transaction) -> bool:
         """Begin a level, if the change that comes needs one; whether it does. Raises errors.Error."""
@@ -151,7 +170,7 @@ class Defining:
         """Commit what the transaction has written; while the block runs the session is in none. Raises errors.Error."""
         own = self._transactions
         own.shared.commit(own.shared.split_off(transaction))
-        self._let_go(transaction, "COMMIT")
+        own.snapshots.release("COMMIT")
         own.current = None
         try:
             interruption.go_on()
@@ -168,7 +187,7 @@ class Defining:
         own, written = self._transactions, self._levels[savepoint.level]
         try:
             own.shared.roll_back(own.shared.split_off(transaction))
-            self._let_go(transaction, "ROLLBACK")
+            own.snapshots.release("ROLLBACK")
             self._undo.go_back(transaction, savepoint.level)
         except BaseException:
             self._savepoints.clear()
@@ -212,11 +231,3 @@ class Defining:
     def _settle(self) -> None:
         with suppress(Error):
             self._undo.settle()
-
-    def _let_go(self, transaction: Transaction, verb: str) -> None:
-        """End its snapshots. The next ones show what it has done, and of others nothing but what is `unseen`."""
-        own = self._transactions
-        own.snapshots.release(verb)
-        if transaction.snapshot is not None:
-            own.shared.snapshots.let_go(transaction.snapshot)
-            transaction.snapshot = None

@@ -23,7 +23,8 @@ from ...errors import Error, SerializationError, invariant
 from ...shards.looking import look
 from ...sql.isolation import Isolation
 from ...storage import duck
-from ...transactions.transaction import Transaction
+from ...transactions.locks import Mode, relation
+from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
 
@@ -87,13 +88,14 @@ class SessionSnapshots:
         Commits may be held meanwhile, so what takes long is left to `catch_up`. is_gateway_only: as `hold_for_gateway`.
         """
         self._end_held("COMMIT")
+        transaction.redefined = None
         if transaction.snapshot is not None:
             self._shared.snapshots.let_go(transaction.snapshot)
             transaction.snapshot = None
         self._hold(transaction, is_gateway_only=is_gateway_only)
 
     def take_anew(self, transaction: Transaction) -> None:
-        """Give a REPEATABLE READ transaction newer snapshots, since DuckDB cannot undo a part of what it did on the old
+        """Give a REPEATABLE READ transaction newer snapshots, after its own DDL or a ROLLBACK TO has ended the old
         ones. What others have changed meanwhile is `unseen` from now on. Raises errors.Error."""
         shared, before = self._shared, transaction.snapshot
         if before is None:
@@ -109,13 +111,28 @@ class SessionSnapshots:
                     hint="Retry the transaction.",
                 )
             # These first: who has just committed is among them until its changes are noted.
-            others = [one for one in list(shared.active.values()) if one is not transaction]
+            others = [one for one in list(shared.active.values()) if one.state is State.COMMITTING]
             changed = [whole for one in others for whole, _ in list(one.locked)]
             if transaction.snapshot != before:
-                transaction.unseen |= tables_of([*changed, *shared.snapshots.changed_since(before)])
+                tables = tables_of([*changed, *shared.snapshots.changed_since(before)])
+                # Its own DDL has committed the rows of these, and has noted the earlier writes of others.
+                transaction.unseen |= {
+                    key
+                    for key in tables
+                    if not shared.locks.holds(transaction.id, relation(key), Mode.EXCLUSIVE)
+                }
         finally:
             shared.snapshots.let_go(before)
         self.catch_up()
+
+    def follow_ddl(self, transaction: Transaction) -> None:
+        """Have the writers begin again that are older than DDL, and so may lack a table. Raises errors.Error."""
+        count = self._shared.schema_changes
+        stale = [one.number for one in transaction.writers.values() if one.base and one.base[2] != count]
+        if stale and transaction.snapshot is None:
+            self.let_go()
+            if not self._held:
+                self.refresh(transaction, None, stale)
 
     def catch_up(self) -> None:
         """Have writers make their changes again that `hold_now` has begun anew. Raises errors.Error."""
@@ -131,6 +148,7 @@ class SessionSnapshots:
         transaction = self._explicit
         if self._held and transaction is not None and transaction.isolation.sees_anew:
             self._end_held("COMMIT")
+            transaction.redefined = None
         if keeps_changes:
             self.catch_up()
         self._behind.clear()
@@ -381,9 +399,10 @@ class SessionSnapshots:
             self.end_reading()  # A BEGIN that was interrupted may have begun one all the same.
             raise
 
-    def _commits_of(self, writer: ShardWriter) -> tuple[int, int]:
-        """How many commits there were so far of all that a writer sees: its shard, and the reference tables."""
-        return writer.store.commits, self._shared.stores[REFERENCE_SHARD].commits
+    def _commits_of(self, writer: ShardWriter) -> tuple[int, int, int]:
+        """Count the changes so far of all that a writer sees: its shard, the reference tables and the definitions."""
+        shared = self._shared
+        return writer.store.commits, shared.stores[REFERENCE_SHARD].commits, shared.schema_changes
 
     def _stands_still(self, transaction: Transaction) -> bool:
         """Whether all statements see the same moment."""
@@ -394,6 +413,8 @@ class SessionSnapshots:
         if self._held or transaction.snapshot is not None:
             return
         self.layout = self._shared.layout()
+        if transaction.redefined is None:
+            transaction.redefined = set()
         numbers = sorted(self._shared.stores)
         own = [] if is_gateway_only else [number for number in numbers if number not in transaction.writers]
         unwritten = {number: self._connections.shard(number) for number in own}

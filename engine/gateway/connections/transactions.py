@@ -29,9 +29,9 @@ from ...sql.isolation import Isolation
 from ...storage import duck, interruption
 from ...storage.settings import Settings
 from ...transactions.expression_indexes import check_new_rows
-from ...transactions.locks import Mode, Resource
+from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction
-from ...transactions.transactions import CATALOG, Transactions, rows_of
+from ...transactions.transactions import Transactions, is_table_lock, rows_of
 from ...transactions.writer import ShardWriter
 from .beside import Beside
 from .defining import Defining
@@ -39,6 +39,7 @@ from .key_checking import Check, CheckingState, KeyChecking
 from .preparing import Preparing
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
+from .table_locks import DdlScope, FindUses, Lock, Uses, check_not_redefined
 from .write_sets import SessionWriteSets
 
 if TYPE_CHECKING:
@@ -91,7 +92,7 @@ class SessionTransactions:
         self.check_version: Callable[[], None] = lambda: None
         """Raises if the statement relies on a version of the catalog that DDL has replaced while it waited."""
         self.on_read_lock: Callable[[Transaction, Resource, Table | None], None] = lambda *_: None
-        """Called for each lock that a reader can get: on rows of a table, and on the catalog."""
+        """Called for each lock that a reader can get: on rows of a table, and for None a table lock."""
 
     @property
     def explicit(self) -> Transaction | None:
@@ -152,10 +153,10 @@ class SessionTransactions:
         # It acquires no more locks on rows, so it stays serializable without these.
         self.shared.locks.release_revocable(transaction.id)
         if self.shared.binds(transaction, counts_advisory=False):
-            self.lock_catalog()  # What it does is to mean the same whenever it is done.
-        else:
-            # Else DDL would wait for it, and all writers behind the DDL.
-            self.shared.locks.release(transaction.id, CATALOG)
+            self.lock_tables()  # What it does is to mean the same whenever it is done.
+        else:  # DDL need not wait for a transaction that has only read.
+            for resource in filter(is_table_lock, self.shared.locks.held(transaction.id)):
+                self.shared.locks.release(transaction.id, resource)
         if transaction.has_written:
             check_new_rows(transaction.writers, self.shared.indexes_written(transaction))
         for writer in transaction.writers.values():
@@ -273,39 +274,65 @@ class SessionTransactions:
                 self.shared.lock(transaction, table, number, None, shared=True, timeout_s=self.lock_timeout_s)
                 self.on_read_lock(transaction, rows_of(table, number), table)
 
-    def lock_catalog(self, *, reads: bool = False) -> None:
-        """Keep the definitions as they are to the end of the transaction, if one is open. Raises errors.Error.
+    def lock_tables(self, uses: FindUses = Uses, *, reads: bool = False) -> None:
+        """Keep DDL away from a statement's tables until the transaction ends, if one is open. Raises errors.Error.
 
-        reads: the statement only reads. Where the next one sees what is there by then, nobody need wait for this one.
+        reads: the statement only reads, which needs no lock at READ COMMITTED.
         """
         transaction = self.current
         if transaction is None or (self.is_remote and not reads):
             return
-        if not transaction.keeps_definitions and not (reads and transaction.isolation.sees_anew):
-            self.definitions.keep_as_they_are(transaction)
-            transaction.keeps_definitions = True
-            if not transaction.implicit:
-                self.on_read_lock(transaction, CATALOG, None)
-            self.check_layout()
-            self.check_version()
+        if not (reads and transaction.isolation.sees_anew):
+            self._lock_tables(transaction, uses)
+        if not reads and transaction.writers:
+            self.snapshots.follow_ddl(transaction)
         transaction.has_looked = True
 
-    def try_lock_catalog(self, is_current: Callable[[], bool]) -> bool:
-        """As `lock_catalog` in the transaction of BEGIN, without waiting; whether it is locked. Raises errors.Error.
+    def _lock_tables(self, transaction: Transaction, uses: FindUses) -> None:
+        locks, version = self.shared.locks, self.shared.catalog_version()
+        taken: list[Lock] = []
+        while True:
+            used = uses()
+            for lock in locks.missing(transaction.id, used.locks):
+                locks.acquire(transaction.id, *lock, timeout_s=self.lock_timeout_s)
+                taken.append(lock)
+            before, version = version, self.shared.catalog_version()
+            if version == before:
+                break
+        if taken:
+            try:
+                self.definitions.check_committed(used)
+            except BaseException:
+                for lock in taken:
+                    locks.release(transaction.id, *lock)
+                raise
+            self._note_locked(transaction, taken)
+            self.check_layout()
+            self.check_version()
+        check_not_redefined(transaction, uses)
+
+    def try_lock_tables(self, uses: Uses, is_current: Callable[[], bool]) -> bool:
+        """Lock tables in the transaction of BEGIN if that needs no wait, and return whether they are locked.
 
         is_current: whether the catalog is still one that has no uncommitted DDL, and that the statement was planned by.
         """
         transaction, locks = self.open(), self.shared.locks
-        if transaction.keeps_definitions:
+        missing = locks.missing(transaction.id, uses.locks)
+        if not missing:
             return True
-        if not locks.acquire(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE, wait="skip"):
+        if not locks.try_all(transaction.id, missing):
             return False
         if not is_current():
-            locks.release(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE)
+            for lock in missing:
+                locks.release(transaction.id, *lock)
             return False
-        transaction.keeps_definitions = transaction.has_looked = True
-        self.on_read_lock(transaction, CATALOG, None)
+        self._note_locked(transaction, missing)
         return True
+
+    def _note_locked(self, transaction: Transaction, taken: Iterable[Lock]) -> None:
+        transaction.keeps_definitions = transaction.has_looked = True
+        for resource, _ in () if transaction.implicit else taken:
+            self.on_read_lock(transaction, resource, None)
 
     # Savepoints
 
@@ -380,21 +407,14 @@ class SessionTransactions:
     # Changing
 
     @contextmanager
-    def defining(self, *, temporary: bool) -> Iterator[None]:
-        """While definitions change by themselves: no other transaction has looked at anything and still goes on.
-
-        temporary: they are the session's own, which needs no lock. Raises errors.Error.
-        """
-        if temporary:
-            yield
-            return
+    def defining(
+        self, scope: Callable[[], DdlScope], wait: Callable[[DdlScope], object] | None = None
+    ) -> Iterator[DdlScope]:
+        """Hold the locks for DDL outside a transaction block, as `Defining.lock` takes them. Raises errors.Error."""
         invariant(self.explicit is None, "a transaction changes definitions by way of `definitions`")
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
-            transaction.check_may_write("DDL")
-            self.definitions.have_alone(transaction)
-            self.check_layout()
-            yield
+            yield self.definitions.lock(transaction, scope, wait)
         finally:
             self.shared.roll_back(transaction)
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import nullcontext
+from functools import partial
 
 from ...gateway.connections import SessionConnections
 from ...results.result import Result
@@ -14,6 +15,7 @@ from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.several import dropped_names
 from ...sql.statement import Statement
+from ...sql.target import name_of_target
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from ..context import Context
@@ -23,6 +25,7 @@ from .comments import comment_on
 from .distributed_tables import check_leaves_no_copy
 from .indexes import create_index, drop_index
 from .objects import create_definition, drop_definition
+from .row_versions import despite_old_versions
 from .schemas import drop_schema
 from .sequences import create_sequence, drop_sequence
 from .tables import check_create, create_table, drop_tables
@@ -56,14 +59,14 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
             return create_table(gateway, connections, sql, parameters)
         case StatementKind.CREATE_DEFINITION:
             return create_definition(gateway, connections, statement, parameters)
-        case StatementKind.CREATE_INDEX:
-            return create_index(context, sql)
+        case StatementKind.CREATE_INDEX | StatementKind.ALTER:
+            change = alter if statement.kind is StatementKind.ALTER else create_index
+            table = gateway.find_table(name_of_target(sql) or ("",))
+            return despite_old_versions(gateway, table, partial(change, context, sql))
         case StatementKind.CREATE_SEQUENCE:
             return create_sequence(gateway, connections, statement)
         case StatementKind.COMMENT:
             return comment_on(context, sql)
-        case StatementKind.ALTER:
-            return alter(context, sql)
         case _:
             check_leaves_no_copy(gateway, statement)
             return _drop(context, sql, statement.object_kind, if_exists=statement.if_exists)

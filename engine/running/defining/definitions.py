@@ -7,14 +7,19 @@ from contextlib import contextmanager
 from functools import partial
 
 from ...catalog.standby import takes_no_changes
+from ...catalog.uncommitted import redefined
 from ...errors import Notice
 from ...gateway.connections.beside import KINDS, OUR_OWN
+from ...gateway.connections.table_locks import DdlScope
+from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import fill_system_tables
+from ...transactions.locks import Mode
+from ...transactions.transactions import CATALOG
 from ...types import Parameters
 from ..context import Context
 from ..dml.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
@@ -105,23 +110,51 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
 
 @contextmanager
 def changing_definitions(
-    context: Context, statement: Statement, *, is_own: bool = False, wait: Callable[[], None] = lambda: None
+    context: Context,
+    statement: Statement,
+    *,
+    is_own: bool = False,
+    wait: Callable[[DdlScope], object] | None = None,
 ) -> Iterator[None]:
-    """While a statement changes definitions, with the write lock. Raises errors.Error.
+    """While a statement changes definitions, with its table locks and the write lock. Raises errors.Error.
 
-    is_own: the session's. wait: waits for transactions that the catalog lock does not know. They may need the write
-    lock to finish, so it is called before that is taken.
+    is_own: the session's, which need no table locks. wait: as in `Defining.lock`.
     """
-    if context.gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
+    gateway, transactions = context.gateway, context.connections.transactions
+    if gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
         raise takes_no_changes()  # Before anything is changed at the gateway.
-    transactions = context.connections.transactions
-    if is_own or transactions.explicit is None:
-        with transactions.defining(temporary=is_own):
-            wait()
-            with context.gateway.write_lock:
-                yield
-    else:
-        from .transactional.statements import in_transaction  # Late: it needs the planner.
-
-        with in_transaction(context, transactions.explicit, statement):
+    if is_own:
+        with gateway.write_lock:
             yield
+        return
+    from .lock_scope import scope_of  # Late: these need the planner.
+    from .transactional.statements import in_transaction
+
+    find_scope = partial(scope_of, context, statement)
+    if (transaction := transactions.explicit) is None:
+        with transactions.defining(find_scope, wait) as scope, gateway.write_lock, _noting(gateway, scope):
+            yield
+        return
+    locks = gateway.transactions.locks
+    was_global = locks.holds(transaction.id, CATALOG, Mode.EXCLUSIVE)
+    scope = transactions.definitions.lock(transaction, find_scope, wait)
+    with in_transaction(context, transaction, statement), _noting(gateway, scope):
+        yield
+    if statement.object_kind == "TABLE" and not was_global:  # Others may write while a view's state is built.
+        transactions.definitions.acquire(transaction, DdlScope().locks)
+        locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
+
+
+@contextmanager
+def _noting(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
+    """Notify the open snapshots of what the block changes, before its locks are released."""
+    before, has_succeeded = gateway.catalog, False
+    try:
+        yield
+        has_succeeded = True
+    finally:
+        changed = redefined(before, gateway.catalog)
+        if has_succeeded or gateway.catalog.version != before.version:
+            changed |= scope.changed
+        if changed:
+            gateway.transactions.note_ddl(changed)

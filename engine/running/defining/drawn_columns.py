@@ -14,6 +14,7 @@ from itertools import pairwise
 
 from ...catalog.model import Table
 from ...gateway.composed import at_position
+from ...gateway.connections.table_locks import Uses
 from ...results.result import Result
 from ...shards.names import user_table
 from ...sql.determinism import instants
@@ -69,7 +70,7 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
         sql = f"{sql[:begin]}{' ' * (stop - begin)}{sql[stop:]}"
 
     def add() -> Result:
-        with one_transaction(context):
+        with one_transaction(context, lambda: Uses(written={table.key})):
             now = context.gateway.find_listed(name) or table
             is_there = any(one.name.lower() == column.identifier.lower() for one in now.columns)
             context.run(sql)

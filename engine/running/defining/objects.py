@@ -14,6 +14,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.fixed_names import KnownNames, fixed, mentioning
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
+from ...participants.markers import TABLE_FENCE
 from ...results.result import Result
 from ...sql.bodies import definition_kind
 from ...sql.names import check_spelling, object_name
@@ -121,7 +122,7 @@ def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
 
 def is_named_in_logs(definition: Definition) -> bool:
     """Whether the shards' logs may name it: a CREATE TABLE such a type, or an ALTER a macro that it calls."""
-    return definition.kind in ("TYPE", "MACRO")
+    return definition.kind in ("TYPE", "MACRO") and definition.name != TABLE_FENCE
 
 
 def run_and_publish(

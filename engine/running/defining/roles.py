@@ -94,7 +94,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     if not is_of_objects:
         control.change(changed)
     elif in_transaction:
-        changed(control.rules)  # Who may not, does not get the catalog's lock either.
+        changed(control.rules)  # Who may not, does not keep other DDL waiting either.
         with changing_definitions(context, statement):
             control.change(changed)
     else:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ...errors import Error, Notice, SerializationError
+from ...gateway.connections.table_locks import CONCURRENT_DDL
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
@@ -31,6 +32,7 @@ from ..local import is_full_checkpoint
 from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
+from ..used_tables import lock_used
 from .connections.fan_out import at_once
 from .connections.home import is_primary
 from .connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
@@ -96,6 +98,11 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         return None
     context.connections.transactions.check_usable()
     statement = statement.in_words(written_out(context.gateway, statement.text))
+    transactions = context.connections.transactions
+    if _locks_tables_here(context) and not transactions.open().isolation.sees_anew:
+        lock_used(context, statement, reads=True)
+        if context.gateway.catalog.version != transactions.definitions.admitted_version:
+            raise MovedError  # The statement may name other tables by now.
     found, sessions = schema_changes.settled(context, found), sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
@@ -131,9 +138,8 @@ def _write(
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
-    # One that has changed groups has the lock, or began on a replica: DDL that has it may be waiting for it there.
-    if transactions.explicit is not None and is_primary(context) and not sessions.changed:
-        transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
+    if _locks_tables_here(context):
+        lock_used(context, statement)  # DDL waits for the transaction, as on one server.
         found = schema_changes.settled(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
         raise MovedError  # The footprint may be another one by now.
@@ -151,6 +157,17 @@ def _write(
             return result
     finally:
         transactions.is_remote = was_remote
+
+
+def _locks_tables_here(context: Context) -> bool:
+    """Whether the transaction locks distributed tables on this node too, and not only in their groups.
+
+    One that began on a replica does not: DDL that has locked them here may be waiting for it in a group.
+    """
+    transaction = context.connections.transactions.explicit
+    if transaction is None or not is_primary(context):
+        return False
+    return transaction.keeps_definitions or not sessions_of(context).changed
 
 
 def _needs_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
@@ -201,10 +218,12 @@ def _can_begin_anew(
     context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
 ) -> bool:
     """Whether a statement has only found that its tables have moved; then nothing is left of it."""
-    if not isinstance(error, MovedError | MovedPlanError):
+    # A group refuses a table that DDL has changed since the snapshot, which may be that of this statement alone.
+    is_redefined = isinstance(error, SerializationError) and error.message.startswith(CONCURRENT_DDL)
+    if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
         return False
     transaction = context.connections.transactions.current
-    has_taken_rows = isinstance(error, MovedPlanError) and HANDED_IN in statement.text
+    has_taken_rows = not isinstance(error, MovedError) and HANDED_IN in statement.text
     is_untouched = transaction is None or (
         transaction.isolation.sees_anew and not sessions.planned.has_changed_rows
     )
@@ -247,7 +266,7 @@ def _run_ddl(
         return _run_in_block(context, statement, parameters)
     if steps is not None:
         return steps()
-    with fenced(context, ruled):
+    with fenced(context, statement, ruled):
         context.group_ddl = (
             DistributedDdl(context, statement, found, is_fenced=bool(ruled)) if found else None
         )

@@ -20,11 +20,12 @@ from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ..dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
 from ..forwarding.destination import DEFINITIONS
+from ..used_tables import DML
 from .connections.home import is_primary
 from .definitions.fence import fenced_tables
 from .definitions.group_ddl import affected_tables
 from .definitions.placement import groups_for
-from .footprint import DML, Footprint, footprint_of
+from .footprint import Footprint, footprint_of
 from .names.named_tables import EXPLAINS, explained, find, named
 from .remote import attach
 from .transactions import transaction_control

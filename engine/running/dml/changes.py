@@ -22,6 +22,7 @@ from .. import derived_tables, last_value
 from ..context import Context
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
+from ..used_tables import lock_used
 from .temporary import is_about_temporary, note_change
 
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     fill_system_tables(context.gateway, sql)
     with context.connections.transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
-        context.connections.transactions.lock_catalog()
+        lock_used(context, statement)
         if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
                 result = _run(context, keyed, parameters)

@@ -17,6 +17,7 @@ from ...transactions.transaction import State
 from ...types import Parameters
 from .. import derived_tables
 from ..context import Context
+from ..used_tables import reach_of
 from .insert import check_listed
 from .returning import exactly, wants_exact
 from .shapes import KnownWrite, WriteShapes
@@ -57,7 +58,7 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(shape.verb)
         derived_tables.check_write(context, table, sql)
-        transactions.lock_catalog()
+        transactions.lock_tables(lambda: reach_of(context.gateway, table.key).uses)
         target = WriteTarget(table, (known.shard,), known.keys)
         participant = participant_of(context.gateway, connections, table)
         if (

@@ -15,6 +15,7 @@ from typing import Protocol
 from ...catalog.model import Table
 from ...errors import Error, NotSupportedError
 from ...gateway.connections.carrying import make_like
+from ...gateway.connections.table_locks import FindUses, Uses
 from ...gateway.connections.transport import arrived, can_be_carried, leaving
 from ...results.result import Result
 from ...shards.elsewhere import defining_table
@@ -49,14 +50,15 @@ class Step(Protocol):
 
 
 @contextmanager
-def one_transaction(context: Context) -> Iterator[None]:
+def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
     """The block runs in the session's transaction or, if it has begun none, in one that ends with the block.
 
-    That is begun as by BEGIN: the transaction of a single change does not show anybody its own rows.
+    That is begun as by BEGIN: the transaction of a single change does not show anybody its own rows. uses: the
+    tables to lock first.
     """
     transactions = context.connections.transactions
     if transactions.current is not None:
-        transactions.lock_catalog()
+        transactions.lock_tables(uses)
         yield
         return
     interruption.go_on()
@@ -64,7 +66,7 @@ def one_transaction(context: Context) -> Iterator[None]:
     isolation = Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED
     transactions.begin(isolation, read_only=transactions.default_read_only)
     try:
-        transactions.lock_catalog()
+        transactions.lock_tables(uses)
         yield
         transactions.check_usable()
     except BaseException:

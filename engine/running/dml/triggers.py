@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 
 from ...catalog.triggers import Trigger
 from ...errors import Error, Notice, NotSupportedError, ProgrammingError
@@ -30,6 +31,7 @@ from ..context import Context
 from ..permitting.triggers import check_may_fire
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
+from ..used_tables import uses_of
 from .copy_from import as_insert
 from .events import Event, events_of, is_returned_here
 from .keys.enforcement import working
@@ -41,7 +43,7 @@ from .temporary import hides, is_about_temporary, unclear
 
 def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
     """Run a change with its triggers. Raises errors.Error; then its transaction has failed."""
-    with one_transaction(context), ExitStack() as stack:
+    with one_transaction(context, partial(uses_of, context, statement)), ExitStack() as stack:
         check_parameters(number_parameters(statement.text), parameters)
         return _Steps(context, step, stack).change(statement, parameters)
 
@@ -65,7 +67,11 @@ def run_within(
         duck.parse(context.connections.gateway, statement.text)
     text = number_parameters(statement.text)
     check_parameters(text, parameters)
-    with one_transaction(context), ExitStack() as stack, at_position(None):
+    with (
+        one_transaction(context, partial(uses_of, context, statement)),
+        ExitStack() as stack,
+        at_position(None),
+    ):
         if statement.kind is not StatementKind.CREATE_TABLE:  # Before a definition all must be checked.
             stack.enter_context(working(context.connections.transactions))
         rest = _Steps(context, step, stack).without_changes(text, parameters)

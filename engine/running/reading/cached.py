@@ -35,6 +35,7 @@ from ...storage import duck, settings
 from ...transactions.transaction import State
 from ...types import Parameters
 from ..context import Context
+from ..used_tables import lock_queried
 from .cacheable import Reads, reads_of
 from .queries import known_shard
 
@@ -85,7 +86,7 @@ def run_cached(
         and _holds(gateway, known)
         and known.answer.suits(wants)
     ):
-        context.connections.transactions.lock_catalog(reads=True)
+        lock_queried(context, statement.written)
         cache.count("hit")
         context.execution.was_known = True
         return known.answer.result()

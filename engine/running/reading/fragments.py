@@ -28,6 +28,7 @@ from ...sql.statement import Statement
 from ...storage import duck
 from ...storage.rows import HANDED_IN
 from ..context import Context
+from ..used_tables import lock_queried
 from .memory import limit_bytes, needs_funnels
 from .row_numbers import with_rowids
 
@@ -70,7 +71,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
     Raises errors.Error.
     """
-    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context):
+    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context, sql):
         return None
     connection = context.connections.gateway
     text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
@@ -92,7 +93,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
 
     Raises errors.Error.
     """
-    if (found := _UNCHANGED_ROWS.fullmatch(sql)) is None or not _enter_snapshot(context):
+    if (found := _UNCHANGED_ROWS.fullmatch(sql)) is None or not _enter_snapshot(context, sql):
         return rows
     from ...storage.buffered import BufferedRows, RowBuffer  # Late: it needs Arrow.
 
@@ -125,7 +126,7 @@ def _is_from_coordinator(context: Context) -> bool:
     return bool(context.client.node) and is_coordinator(context.gateway, context.client)
 
 
-def _enter_snapshot(context: Context) -> bool:
+def _enter_snapshot(context: Context, sql: str) -> bool:
     """Begin a statement if a coordinator's transaction reads a snapshot and has not written; whether it does."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
@@ -134,7 +135,7 @@ def _enter_snapshot(context: Context) -> bool:
     if not transactions.snapshots.is_held and transaction.isolation is not Isolation.REPEATABLE_READ:
         return False
     transactions.check_usable()
-    transactions.lock_catalog(reads=True)
+    lock_queried(context, sql)
     transactions.snapshots.start_statement()
     return True
 

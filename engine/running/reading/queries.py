@@ -24,6 +24,7 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
+from ..used_tables import lock_queried
 from .fragments import is_planned
 from .learning import learn_from_run
 from .memory import run_in_room
@@ -76,7 +77,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
     from ...planner.gather import over_views
 
     transactions = context.connections.transactions
-    transactions.lock_catalog(reads=True)
+    lock_queried(context, sql)
     made = over_views(text, context.gateway.catalog.version, "it references rowid")
     _note(context, made, text)
     if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
@@ -94,7 +95,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
 def _run_within(context: Context, transaction: Transaction, sql: str, parameters: Parameters) -> Result:
     """Run a query inside a transaction that was begun: no shard is left out for what others see in it."""
     transactions = context.connections.transactions
-    transactions.lock_catalog(reads=True)
+    lock_queried(context, sql)
     made = _checked(context, transaction, _plan_within(context, sql, parameters), sql, parameters)
     _note(context, made, sql)
     if transaction.isolation is Isolation.SERIALIZABLE:
@@ -242,8 +243,7 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
     if shard is not None and transaction is not None:
         if not _may_route(transaction):
             return None
-        # From its first statement on a transaction keeps the definitions, which may have changed before it has them.
-        context.connections.transactions.lock_catalog(reads=True)
+        lock_queried(context, sql)  # The table may change until it is locked.
         shard = known_shard(context, sql, parameters)
     return (
         _run_by_unique_key(context, sql, parameters)
@@ -268,7 +268,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
             or transactions.snapshots.is_held
         ):
             return None
-        transactions.lock_catalog(reads=True)
+        lock_queried(context, sql)
     from ...constraints.filters import locate  # Late: few tables have such keys.
 
     located = locate(context.gateway, *named)

@@ -26,6 +26,7 @@ from ...sql.statement import Statement
 from ...transactions.transaction import Transaction
 from ...types import Column, Parameters, Row
 from ..context import Context
+from ..used_tables import lock_used
 from . import queries
 from .lockable_rows import LockingQuery, LockTarget, locking_query
 
@@ -47,7 +48,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
         transaction.check_may_write("SELECT FOR UPDATE")
         if not transactions.is_remote:
             transactions.shared.check_takes_changes(transaction)
-        transactions.lock_catalog()
+        lock_used(context, statement)
         transactions.snapshots.let_go()
         work = _Locking(context, query, transaction, locking.sql, parameters)
         columns, rows = work.run()

@@ -92,7 +92,7 @@ class BlankLines:
         pattern = re.compile(newline + b"(" + blank + rb")(?=[\r\n])")
         for start in range(0, end if self.is_everywhere else min(end, _SEARCHED_BYTES), _PIECE_BYTES):
             stop = min(start + _PIECE_BYTES, end)
-            if self.is_everywhere or not start or _has_indented_line(data[start : stop + 1], newline):
+            if self.is_everywhere or not start or _has_indented_line(data, start, stop, newline):
                 found = pattern.finditer(data, start, min(stop + HEAD_BYTES, end))
                 yield from (one.span(1) for one in found if one.start() < stop)
 
@@ -117,12 +117,12 @@ def skipped(name: str, count: int, first_line: int) -> Notice:
     )
 
 
-def _has_indented_line(piece: bytes, newline: bytes) -> bool:
+def _has_indented_line(data: _Bytes, start: int, stop: int, newline: bytes) -> bool:
     """Whether a line may begin with a space or a tab. This is many times as fast as a search for the pattern."""
     import numpy as np
 
-    data = np.frombuffer(piece, np.uint8)
-    return bool(((data[:-1] == newline[0]) & (data[1:] <= ord(" "))).any())
+    piece = np.frombuffer(data, np.uint8)[start : stop + 1]
+    return bool(((piece[:-1] == newline[0]) & (piece[1:] <= ord(" "))).any())
 
 
 def _newline(data: _Bytes) -> bytes:

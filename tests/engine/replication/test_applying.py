@@ -50,6 +50,25 @@ def test_a_replica_starts_again_whose_log_names_a_type_that_is_gone(members: Mem
     assert again.failures == []
 
 
+@pytest.mark.slow
+def test_a_reader_of_a_replica_holds_up_no_ddl_and_is_refused_its_table(members: Members) -> None:
+    primary = members.primary()
+    replica = others(members, primary)[0]
+    for sql in (TABLE, "INSERT INTO t VALUES (1, 'a'), (2, 'a')", "CREATE TABLE other AS SELECT 1 AS n"):
+        primary.run(sql)
+    replica.caught_up()
+    with replica.database.session() as reader:
+        reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+        assert reader.execute("FROM other").fetchall() == [(1,)]
+        for sql in ("UPDATE t SET v = id", "CREATE INDEX by_v ON t (v)", "ALTER TABLE t ADD w INTEGER"):
+            primary.run(sql)
+        replica.caught_up()
+        assert reader.execute("FROM other").fetchall() == [(1,)]
+        with pytest.raises(OperationalError, match="concurrent DDL"):
+            reader.execute("FROM t")
+    assert (replica.run("FROM t ORDER BY id"), replica.failures) == ([(1, "1", None), (2, "2", None)], [])
+
+
 def test_definitions_wait_for_room_on_a_full_disk(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
     """On a replica, and on the primary, where who makes one is told that it may not be there."""
     primary = members.primary()

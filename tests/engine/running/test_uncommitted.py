@@ -159,7 +159,7 @@ def test_others_change_what_it_has_left_alone(database: Database, session: Sessi
 def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
     database: Database, session: Session, other: Session
 ) -> None:
-    run(other, "BEGIN", "INSERT INTO u VALUES (1)")
+    run(other, "BEGIN", "UPDATE t SET v = v")
     with Beside(database, "BEGIN", "ALTER TABLE t DROP v") as defining:
         until(lambda: is_waiting(database))
         with Beside(database, "INSERT INTO t VALUES (4, 4)") as writer:
@@ -168,7 +168,7 @@ def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
             )
             run(other, "COMMIT")
             defining.rows()
-            until(lambda: ("definitions", False) in rows(other, "SELECT kind, granted FROM duckraft.locks"))
+            assert ("relation", False) in rows(other, "SELECT kind, granted FROM duckraft.locks")
             run(defining.session, "ROLLBACK")
             writer.rows()
     assert rows(other, TOTAL) == [(10,)]

@@ -6,7 +6,6 @@ Leaves to others: the change itself, which runs as it does outside of a transact
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -15,14 +14,16 @@ from functools import partial
 from ....catalog import model
 from ....catalog.model import Catalog
 from ....catalog.resharding import Stage
-from ....catalog.uncommitted import Level, Uncommitted, is_confined
+from ....catalog.uncommitted import Level, Uncommitted
 from ....errors import InternalError, OperationalError
+from ....gateway.connections.table_locks import check_not_redefined
 from ....gateway.gateway import Gateway
 from ....sql.classify import StatementKind
 from ....sql.statement import Statement
 from ....transactions.transaction import Transaction
 from ...context import Context
 from ...uncommitted import check_seen
+from ...used_tables import read_by
 from .images import with_images
 from .reach import changed_by, keys_affected_by
 from .undoing import CatalogUndo, uncommitted_of
@@ -30,10 +31,11 @@ from .undoing import CatalogUndo, uncommitted_of
 
 @contextmanager
 def in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Iterator[None]:
-    """While a statement of an open transaction changes definitions, with the write lock. Raises errors.Error."""
+    """While a transaction that has the locks for it runs DDL, with the write lock. Raises errors.Error."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
-    gateway.transactions.definitions = undo = gateway.shared(CatalogUndo)
-    defining.lock(transaction, keys_affected_by(gateway, statement))
+    gateway.transactions.definitions = gateway.shared(CatalogUndo)
+    defining.prepare(transaction, keys_affected_by(gateway, statement))
+    check_not_redefined(transaction, partial(read_by, context, statement.text))
     if transaction.unseen:
         check_seen(context, transaction, statement)
     with gateway.write_lock:
@@ -45,10 +47,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
         sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
         with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
             yield
-    # At other levels it is the catalog's lock that keeps what the transaction has read as it is.
-    if transaction.isolation.sees_anew and is_confined(gateway.catalog):
-        undo.defined_at = time.monotonic()
-        defining.share(transaction)
+    context.connections.snapshots.take_anew(transaction)
 
 
 def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:

@@ -9,20 +9,18 @@ A sequence that was changed or dropped goes on where it was then; of others no v
 from __future__ import annotations
 
 import contextvars
-import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from ....catalog.model import REFERENCE_SHARD, Catalog, GroupedTable, Sequence
-from ....catalog.uncommitted import Image, Key, Level, Uncommitted
+from ....catalog.uncommitted import Image, Key, Level, Uncommitted, is_confined, locked_names, redefined
 from ....errors import SerializationError
 from ....gateway.composed import Composed
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....gateway.showing import show_change
 from ....shards.definitions import last_committed, note_committed
-from ....storage import interruption
 from ....testing import crashpoints
 from ....transactions.transaction import Transaction
 from ....transactions.writer import ShardWriter
@@ -32,28 +30,23 @@ from ..shard_changes import change_shards, redo
 from ..tables import sweep, without_tables
 from .images import dropping_copies, is_as_taken, restoring, with_copy
 
-_NEXT_S = 0.25
-"""The statements of a migration follow each other sooner than this."""
-_STEP_S = 0.005
-
 
 class CatalogUndo:
     """The `Undo` of a database."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self.defined_at = 0.0
-        """When a transaction has last changed definitions, by the monotonic clock."""
 
-    def make_way(self) -> None:
-        """As in `Undo`. The next change waits for who has written, who may come to wait for the last: a deadlock."""
-        while self._gateway.catalog.uncommitted is not None and time.monotonic() < self.defined_at + _NEXT_S:
-            interruption.check()
-            time.sleep(_STEP_S)
-
-    def check_admitted(self, version: int) -> None:
-        """As in `Undo`."""
+    def admit(self, keys: Set[Key], version: int) -> None:
+        """As in `Undo`. An undo that is still due may be slow or fail, so only the statements that need it try it."""
         catalog = self._gateway.catalog
+        if catalog.uncommitted is None:
+            return
+        if self._is_due() and not (
+            is_confined(catalog) and locked_names(catalog).isdisjoint(name for _, name in keys)
+        ):
+            self.settle()
+            catalog = self._gateway.catalog
         if catalog.uncommitted is not None and catalog.version != version:
             raise MovedError
 
@@ -144,10 +137,12 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
     gateway.transactions.watches.end()  # Who follows changes by their keys would miss these.
     # As one more level, what is in force now stays closed to others until the gateway shows it no longer.
     uncommitted = replace(uncommitted, levels=(*uncommitted.levels, Level.of(gateway.catalog)))
+    undone = redefined(gateway.catalog, before) | uncommitted.images_at(level).keys()
     images = _drop_changed(gateway, uncommitted, level)
     crashpoints.reach("definitions-dropped")
     _restore_definitions(gateway, before, uncommitted.sequences_at(level))
     _restore_tables(gateway, before, images)
+    gateway.transactions.note_ddl(undone | uncommitted.sequences_at(level).keys())
     kept = gateway.catalog.uncommitted or uncommitted
     levels = kept.levels[:level]
     if any(image.copy for image in kept.all_images()):

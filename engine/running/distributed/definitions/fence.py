@@ -1,7 +1,7 @@
 """Keeps writers away from distributed tables while their constraints or triggers change.
 
 Only the metadata group's catalog has these, yet any node may write, by a catalog that lags. So such DDL is a
-transaction that holds the catalog locks of the groups. It gives the tables a new version, then each group's catalog.
+transaction that locks the tables in their groups. It gives the tables a new version, then each group's catalog.
 Promises: a write has committed before the DDL reads rows, or is refused by its group and planned again
 (`connections/stale_plans.py`).
 """
@@ -10,9 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....gateway.connections.reach import reached
+from ....gateway.connections.table_locks import DdlScope
+from ....participants.markers import TABLE_FENCE
 from ....sql.classify import StatementKind
 from ....sql.constraints import index_clause, unique_keys_in
 from ....sql.lexer import significant
@@ -22,17 +25,18 @@ from ...defining.added_unique import item_added
 from ...defining.alter import action_of
 from ...defining.definitions import changing_definitions
 from ...defining.foreign_keys import keys_to
+from ...defining.lock_scope import scope_of
 from ...defining.unique_keys import is_kept, is_kept_index
 from ..connections.sessions import sessions_of
 from ..names.named_tables import find, named
-from .transactional_ddl import take_part
+from .transactional_ddl import take_part, wait_in_groups
 
 if TYPE_CHECKING:
     from ....catalog.model import GroupedTable, Table
     from ...context import Context
 
-# A transaction that has changed a type keeps the catalog lock, since it cannot tell which tables depend on that.
-_CLOSE, _OPEN = 'CREATE TYPE "duckraft fence" AS INTEGER', 'DROP TYPE "duckraft fence"'
+# Each gives a group's catalog a new version. In groups of earlier releases, a new type also keeps all writers away.
+_CLOSE, _OPEN = f'CREATE TYPE "{TABLE_FENCE}" AS INTEGER', f'DROP TYPE "{TABLE_FENCE}"'
 
 
 def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
@@ -69,16 +73,29 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
 
 
 @contextmanager
-def fenced(context: Context, tables: Sequence[GroupedTable]) -> Iterator[None]:
+def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable]) -> Iterator[None]:
     """Around DDL for which `fenced_tables` gave these, in a transaction block if there are any. Raises errors.Error."""
     gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
     if not tables:
         yield
         return
-    transactions.definitions.lock(transactions.open(), lambda _: False)
-    tables = [now for one in tables if (now := gateway.catalog.grouped.get(one.table.key)) is not None]
-    groups = sorted({group for one in tables for group in one.groups})
-    take_part(context, groups)
+    keys = {one.table.key for one in tables}
+
+    def current() -> list[GroupedTable]:
+        return [one for key, one in gateway.catalog.grouped.items() if key in keys]
+
+    def find_scope() -> DdlScope:
+        scope = scope_of(context, statement)
+        return replace(scope, changed=keys.union(scope.changed))
+
+    def lock_in_groups(_scope: DdlScope) -> list[str]:
+        names = sorted({group for one in current() for group in one.groups})
+        take_part(context, names)
+        wait_in_groups(context, names, DdlScope(keys))
+        return names
+
+    scope = transactions.definitions.lock(transactions.open(), find_scope, lock_in_groups)
+    tables, groups = current(), lock_in_groups(scope)  # A table may have moved before this was the only DDL.
     for group in groups:
         sessions.execute(group, _CLOSE).close()
     with changing_definitions(context, Statement(_CLOSE)):

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from ....catalog.model import GroupedChange, GroupedTable, Table
 from ....errors import Error, OperationalError, SerializationError
+from ....gateway.connections.table_locks import DdlScope
 from ....shards.names import user_table
 from ....sql.classify import StatementKind
 from ....sql.constraints import is_of_table
@@ -142,7 +143,8 @@ def finish(context: Context) -> None:
     if gateway.catalog.uncommitted is not None:
         return  # Its transaction may be one that waits for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
-        with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+        # No table is locked here: the groups wait for their users, and new statements wait in `settled`.
+        with context.connections.transactions.defining(DdlScope), gateway.write_lock:
             finish_all(gateway, sessions_of(context))
 
 

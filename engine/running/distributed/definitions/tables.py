@@ -157,7 +157,7 @@ def _build(
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
         with shown_as(there.name, table.name):
-            # One at a time: waiting for the catalog locks of two groups at once could deadlock with writers.
+            # One at a time: waiting for the locks of two groups at once could deadlock with writers.
             for group in dict.fromkeys(one.groups):
                 _make_in(sessions, group, there, definition)
             count = _fill(context, replace(one, table=there), made, parameters)

@@ -11,6 +11,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
+from ....errors import ProgrammingError
+from ....gateway.connections.table_locks import DdlScope
+from ....participants.markers import FOR_DDL
+from ....shards.names import user_table
 from ....sql.statement import Statement
 from ...context import Context
 from ...defining.definitions import changing_definitions
@@ -24,15 +28,26 @@ def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -
     """While a statement changes definitions in these groups, with the write lock. Raises errors.Error."""
     names = sorted(set(groups))
     take_part(context, names)
-    with changing_definitions(context, statement, wait=partial(_wait_for_transactions, context, names)):
+    wait = partial(wait_in_groups, context, names) if names else None
+    with changing_definitions(context, statement, wait=wait):
         yield
 
 
-def _wait_for_transactions(context: Context, groups: Iterable[str]) -> None:
-    """Wait for the transactions that other nodes have open in these groups, while nothing is decided yet."""
+def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
+    """Wait for the transactions that use the tables of DDL in these groups, while nothing is decided yet."""
+    sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
+    tables = [one for key, one in sorted(grouped.items()) if scope.is_global or key in scope.changed]
     for group in groups:
-        # Any DDL waits for them, and this one changes nothing.
-        sessions_of(context).execute(group, DECISIONS, is_harmless=True).close()
+        if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
+            try:
+                sessions.execute(
+                    group, f"LOCK{FOR_DDL} TABLE {names} IN ACCESS SHARE MODE", is_harmless=True
+                ).close()
+            except ProgrammingError as error:
+                if error.sqlstate != "25P01":
+                    raise
+                # The group runs an earlier release, where any DDL waits for all transactions. This one changes nothing.
+                sessions.execute(group, DECISIONS, is_harmless=True).close()
 
 
 def take_part(context: Context, groups: Iterable[str]) -> None:

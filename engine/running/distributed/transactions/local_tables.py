@@ -30,6 +30,7 @@ from ....storage.arriving import arriving
 from ....types import quote_identifier
 from ...forwarding.forwarding import begin_at_primary, wait_for_rows
 from ...reading.own_rows import changing_own
+from ...used_tables import lock_queried
 from ..connections.home import is_bound_at_primary, is_primary, may_lag, open_beside, transact_at_home
 from . import consistent_snapshots
 
@@ -77,7 +78,7 @@ def read_beside(
     # Each node numbers rows in its own way, and a write by rowid goes by the primary's numbers.
     needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
     if transaction is not None and tables:
-        _enter(context, transaction, tables)
+        _enter(context, transaction, tables, sql)
     fetches = needs_primary or is_bound_at_primary(context)
     if tables and (fetches or (transaction is not None and transactions.writers())):
         with _own_snapshot(context, fetches, sees_anew) as (primary, hold):
@@ -101,7 +102,7 @@ def _look(context: Context) -> None:
     context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
 
 
-def _enter(context: Context, transaction: Transaction, tables: Sequence[Table]) -> None:
+def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
     """Have the session's transaction be ready to read these tables. Raises errors.Error."""
     transactions, cluster = context.connections.transactions, context.gateway.cluster
     if HOME in (transaction.left_out or ()):
@@ -110,7 +111,7 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table]) 
     if cluster is None or (cluster.is_primary and context.at_primary.is_idle):
         transactions.snapshots.catch_up()
         transactions.write_sets.spill()
-        transactions.lock_catalog(reads=True)
+        lock_queried(context, sql)
         if is_serializable:
             transactions.lock_read((table, shard) for table in tables for shard in table.homes)
     elif is_serializable:

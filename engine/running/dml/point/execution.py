@@ -14,6 +14,7 @@ from typing import Any
 from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
 from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
+from ....gateway.connections.table_locks import Uses
 from ....gateway.own_settings import FAST_PATH
 from ....monitoring.recorder import recording
 from ....planner.tier import Tier
@@ -33,6 +34,7 @@ from ....types import Parameters, Row
 from ... import derived_tables
 from ...context import Context
 from ...reading.memory import limit_bytes
+from ...used_tables import reach_of
 from ..drawn_values import keys_drawn
 from ..pinned_keys import MOST_KEYS
 from ..returning import wants_exact
@@ -233,7 +235,7 @@ class _Execution:
         if transaction is not None:
             if transaction.writers and not transaction.writers.keys().isdisjoint(numbers):
                 raise UnsupportedError
-            self._transactions.lock_catalog(reads=True)
+            self._transactions.lock_tables(reads=True)
         try:
             if plan.key_set is None:
                 row = self._read_one(transaction, numbers[0], key)
@@ -323,7 +325,7 @@ class _Execution:
         with transactions.changing(sql) as transaction:
             try:
                 transaction.check_may_write(plan.verb)
-                transactions.lock_catalog()
+                transactions.lock_tables(self._uses)
                 writes, rows = self._writes(transaction, bindings, sql, parameters)
             except UnsupportedError:
                 transaction.is_counted &= not is_own
@@ -341,11 +343,16 @@ class _Execution:
         for earlier in transaction.write_sets.values():
             if earlier.size_bytes >= FLUSH_BYTES // 2:  # It is about to be spilled.
                 raise UnsupportedError
-        if not self._transactions.try_lock_catalog(lambda: self._context.gateway.catalog is self._catalog):
+        if not self._transactions.try_lock_tables(
+            self._uses(), lambda: self._context.gateway.catalog is self._catalog
+        ):
             raise UnsupportedError
         writes, rows = self._writes(transaction, [arguments], "", None)
         self._put(transaction, writes)
         return self._result(rows)
+
+    def _uses(self) -> Uses:
+        return reach_of(self._context.gateway, self._plan.table.table.key).uses
 
     def _before_waiting(self) -> None:
         if not self._waits:

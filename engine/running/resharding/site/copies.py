@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ....gateway.connections.table_locks import Uses
 from ....resharding.steps import Scope
 from ....shards.names import shard_table, table_on
 from ....storage import duck, settings
@@ -224,7 +225,12 @@ class Copies:
             sql = f"INSERT INTO {_on(file, leg)} ({_listed(leg)}) SELECT * FROM {ROWS_NAME}"
             operations.append((file, Operation(sql, rows=Rows(piece.format, piece.data))))
         if operations:
-            with writing(self._context, sorted({file for file, _ in operations}), self._check) as writers:
+            with writing(
+                self._context,
+                sorted({file for file, _ in operations}),
+                self._check,
+                [leg.table for leg in self._route.legs],
+            ) as writers:
                 run_on(self._context, writers, operations)
 
     @contextmanager
@@ -240,16 +246,19 @@ class Copies:
 
 @contextmanager
 def writing(
-    context: Context, files: Sequence[int], check: Callable[[], object] | None = None
+    context: Context,
+    files: Sequence[int],
+    check: Callable[[], object] | None = None,
+    tables: Sequence[Table] = (),
 ) -> Iterator[dict[int, ShardWriter]]:
-    """Writers whose commit no failover loses. check: is called when no definition can change any more."""
+    """Writers whose commit no failover loses. check: is called when no DDL can change `tables` any more."""
     transactions = context.connections.transactions
     with transactions.changing("") as transaction:
         transaction.modes.add(ON_MOST_NODES)
         transaction.is_counted = False
         transaction.is_decided = True  # No query sees it, so none needs it to wait.
         if check is not None:
-            transactions.lock_catalog()
+            transactions.lock_tables(lambda: Uses(read={table.key for table in tables}))
             check()
         with transactions.atomic(files) as writers:
             yield writers

@@ -78,7 +78,7 @@ def test_what_is_prepared_is_seen_and_unlocked_when_another_session_commits_it(
     )
     assert rows(session) == rows(other) == AS_BEFORE
     assert state_of(other, "UPDATE t SET v = 5 WHERE id = 3") == "55P03"
-    assert state_of(other, "CREATE TABLE u (a INTEGER)") == "55P03"
+    assert state_of(other, "ALTER TABLE t ADD w INTEGER") == "55P03"
     session.close()
     assert other.execute("COMMIT PREPARED 'one'").tag == "COMMIT PREPARED"
     expected = [(0, 1), (1, 8), *[(number, 1) for number in range(2, ROWS)], (10, 7)]

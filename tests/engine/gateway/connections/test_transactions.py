@@ -189,7 +189,7 @@ def test_values_of_a_sequence_are_reserved_while_definitions_wait(
 ) -> None:
     session.execute("CREATE SEQUENCE numbers")
     first = begun(database, CHANGE.format(1))
-    with Beside(database, "CREATE TABLE u (k INT)") as define:
+    with Beside(database, "CREATE INDEX by_v ON t (v)") as define:
         until(lambda: waiting(session) == 1)
         first.execute("INSERT INTO t SELECT 100 + nextval('numbers'), 0 FROM range(1500)")
         assert rows(first, "SELECT nextval('numbers')") == [(1501,)]

@@ -93,8 +93,10 @@ def test_a_rollback_that_fails_is_finished_by_whoever_comes_next(
         with monkeypatch.context() as patch:
             patch.setattr(CatalogStore, "save", full)
             run(session, "ROLLBACK")
-            assert rows(other, "SELECT count(*) FROM kinds") == [(2,)]
-            for sql in ("FROM shop.items", "INSERT INTO kinds VALUES ('c')", "DROP TABLE notes"):
+            run(other, "INSERT INTO kinds VALUES ('c')")
+            assert rows(other, "SELECT count(*) FROM kinds") == [(3,)]
+            run(other, "DELETE FROM kinds WHERE kind = 'c'")
+            for sql in ("FROM shop.items", "DELETE FROM people", "DROP TABLE notes"):
                 assert error_of(other, sql).sqlstate == "53100"
         assert (rows(other, "SELECT count(*) FROM shop.items"), left_over(database)) == ([(7,)], [])
         assert seen(other) == made[1]

@@ -104,7 +104,7 @@ def test_a_checkpoint_reaches_each_group_that_is_up(home, groups, monkeypatch, s
         monkeypatch.setattr(one.gateway.transactions, "checkpoint", lambda name=name: done.append(name))
     run(other := home.session(), sql)
     (warning,) = other.take_notices()
-    assert (done, '"east"' in warning.message) == (["home", "north", "west"], True)
+    assert (sorted(done), '"east"' in warning.message) == (["home", "north", "west"], True)
 
 
 def test_a_renamed_table_keeps_its_indexes_and_defaults(session):

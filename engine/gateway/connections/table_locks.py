@@ -1,0 +1,85 @@
+"""Table locks, which keep DDL and the users of the same tables apart.
+
+A transaction locks a table or view in INTENTION SHARED mode to read it and in INTENTION EXCLUSIVE mode to write it. DDL
+locks what it changes in EXCLUSIVE mode, and what must only keep its rows in SHARED mode. All of them also share the
+catalog lock, which is taken exclusively for the few changes that can affect any table. The locks last until the
+transaction ends. A READ COMMITTED query takes none.
+
+A snapshot may be older than DDL on a table that its transaction had not locked yet. That table is refused with 40001.
+Which tables a statement uses is decided in `running/used_tables.py`, and for DDL in `running/defining/lock_scope.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Set
+from functools import cached_property
+
+from ...catalog.uncommitted import Key
+from ...errors import SerializationError
+from ...lazy import dataclass
+from ...transactions.locks import Mode, Resource, relation
+from ...transactions.transaction import Transaction
+from ...transactions.transactions import CATALOG
+
+Lock = tuple[Resource, Mode]
+
+CONCURRENT_DDL = "could not serialize access due to concurrent DDL"
+"""The beginning of the message for a table that is newer than the snapshot."""
+
+
+@dataclass(frozen=True)
+class Uses:
+    """What a statement may use. read, written: tables and views. called: macros, types and sequences."""
+
+    read: Set[Key] = frozenset()
+    written: Set[Key] = frozenset()
+    called: Set[Key] = frozenset()
+
+    @cached_property
+    def keys(self) -> Set[Key]:
+        """The keys of all these objects."""
+        return {*self.read, *self.written, *self.called}
+
+    @cached_property
+    def locks(self) -> list[Lock]:
+        """The locks that the statement needs, in the order in which all sessions take them."""
+        modes = dict.fromkeys(self.read, Mode.INTENTION_SHARED)
+        modes |= dict.fromkeys(self.written, Mode.INTENTION_EXCLUSIVE)
+        return _in_order(Mode.INTENTION_EXCLUSIVE, modes)
+
+
+FindUses = Callable[[], Uses]
+"""Returns the uses by the current catalog. It is called again after a wait, during which DDL may have changed them."""
+
+
+@dataclass(frozen=True, slots=True)
+class DdlScope:
+    """What DDL must lock.
+
+    changed: the objects that it creates, alters or drops. frozen: tables whose rows must not change meanwhile.
+    is_global: whether it can affect any table, and so excludes all other transactions.
+    """
+
+    changed: Set[Key] = frozenset()
+    frozen: Set[Key] = frozenset()
+    is_global: bool = False
+
+    @property
+    def locks(self) -> list[Lock]:
+        """The locks that the statement needs, in the order in which all sessions take them."""
+        modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
+        return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
+
+
+def _in_order(catalog: Mode, modes: dict[Key, Mode]) -> list[Lock]:
+    return [(CATALOG, catalog), *((relation(key), mode) for key, mode in sorted(modes.items()))]
+
+
+def check_not_redefined(transaction: Transaction, uses: FindUses) -> None:
+    """Raise SerializationError if DDL has changed an object of the statement since the transaction's snapshot."""
+    if transaction.redefined and (stale := transaction.redefined.intersection(uses().keys)):
+        raise SerializationError(
+            f'{CONCURRENT_DDL} on "{min(stale)[1]}"',
+            detail="The object was created, altered or dropped after the transaction took its snapshot.",
+            hint="Retry the transaction.",
+        )
