@@ -29,6 +29,8 @@ class CsvReader(LineReader):
         self._held: list[pa.RecordBatch] = []
         self.blank_lines: list[int] = []
         """The numbers of the lines that were skipped."""
+        self.first_row_of_nulls = 0
+        """The line of the first row of only separators, if there is one. It may be among the skipped."""
         quote, escape, delimiter = (re.escape(one) for one in (self._quote, self._escape, self._delimiter))
         doubled = escape + b"[" + quote + escape + b"]"
         lone = b"" if escape == quote else b"|" + escape + b"(?!" + quote + b")"
@@ -45,11 +47,15 @@ class CsvReader(LineReader):
             if not self._skips_blank_lines or self._null:  # With a marker for NULL, such a row is meant.
                 yield batch
                 continue
-            kept, held = _without_nulls(batch, is_everywhere=self._options.skip_blank_lines == "on")
+            kept, held = _without_nulls(batch, is_everywhere=True)
+            lines = held.column(LINE).to_pylist()
             if self._options.skip_blank_lines == "on":
-                self.blank_lines += held.column(LINE).to_pylist()
+                self.blank_lines += lines
                 yield kept
                 continue
+            if lines:
+                self.first_row_of_nulls = self.first_row_of_nulls or lines[0]
+                kept, held = _without_nulls(batch, is_everywhere=False)
             if kept.num_rows:
                 yield from (*self._held, kept)
                 self._held.clear()

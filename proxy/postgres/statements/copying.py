@@ -14,7 +14,7 @@ from datetime import MAXYEAR, MINYEAR, date
 from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions import translated
-from duckraft.engine.errors import DataError, Error, ProgrammingError
+from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
 from duckraft.engine.gateway.columns import insertable_columns
 from duckraft.engine.results.result import Result
 from duckraft.engine.running.dml.point.plans import PointPlans
@@ -89,7 +89,7 @@ class CopyIn:
     def finish(self) -> int:
         """That was all of it: insert the rows; how many there were. Raises errors.Error; then none is inserted."""
         self._read(b"", last=True)
-        if isinstance(self._reader, CsvReader) and (blank := self._reader.blank_lines):
+        if blank := self._reader.blank_lines if isinstance(self._reader, CsvReader) else []:
             self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
         spool = self._spool
         if spool is None or not spool.count:
@@ -104,6 +104,12 @@ class CopyIn:
             return count
         except DataError as error:
             raise self._advised(self._named(spool, error)) from None
+        except IntegrityError as error:
+            reader = self._reader
+            line = reader.first_row_of_nulls if isinstance(reader, CsvReader) else 0
+            if error.sqlstate == "23502" and line and line not in blank:
+                error.message += f" (line {line} has only separators; specify SKIP_BLANK_LINES to skip it)"
+            raise
         finally:
             self.abort()
 

@@ -134,6 +134,12 @@ def test_an_error_that_the_header_causes_says_so(client: Client, data: bytes, ad
     assert advice in raised.value.message
 
 
+def test_a_row_of_separators_that_is_refused_is_named(client: Client) -> None:
+    client.state.session.execute("CREATE TABLE keyed (id INTEGER PRIMARY KEY, v VARCHAR)")
+    with pytest.raises(Error, match="line 2 has only separators; specify SKIP_BLANK_LINES"):
+        client.copy_in("COPY keyed FROM STDIN CSV", b"1,a\n,\n2,b\n")
+
+
 def test_a_header_in_another_order_is_told(client: Client) -> None:
     client.copy_in("COPY t (a, b) FROM STDIN CSV HEADER", b"b,a\n1,2\n")
     [notice] = client.state.take_notices()
