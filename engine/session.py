@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 import time
-import warnings
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -29,6 +28,7 @@ from .running import dispatch, last_value, prepared
 from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
+from .running.deprecated_lookups import DeprecatedLookups
 from .running.dml import frame_views, temporary
 from .running.dml.uploaded_rows import handed_in
 from .running.forwarding.at_primary import AtPrimary
@@ -58,7 +58,6 @@ if TYPE_CHECKING:
     from .planner.plan import Plan
     from .resolving.resolver import Resolver
     from .running.describing import Described
-    from .running.dml.point.lookups import Lookup
     from .sql.search_path import SearchPath
     from .transactions.transaction import Transaction
 
@@ -73,18 +72,13 @@ _ASKS_WITHIN = 20_000
 """Behind so many characters there are only values."""
 
 
-def _warn_of_lookups() -> None:
-    message = "Session.lookup, begin_lookup and end_lookup are deprecated; run the query with execute()"
-    warnings.warn(message, DeprecationWarning, stacklevel=3)
-
-
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
     from .backup.stream.statement import subscribe  # Late: few databases have an archive.
 
     return subscribe(context, statement, parameters)
 
 
-class Session:
+class Session(DeprecatedLookups):
     """Made by `Database.session()`; used by one thread at a time, but for `cancel`.
 
     name: unique among the sessions of the database. client: who it works for. context: what its statements share;
@@ -462,32 +456,6 @@ class Session:
             known = describe(self.context, sql, declared)
             self.database.descriptions.keep(key, known)
         return known
-
-    def lookup(self, sql: str) -> Lookup | None:
-        """Deprecated: describe a query for one row by the key `$1`, or return None. Raises errors.Error."""
-        from .running.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
-
-        _warn_of_lookups()
-        self.resume()
-        if self.client.protocol != EMBEDDED:
-            permission.check(self.context, Statement(sql))
-        return find_lookup(self.context, sql)
-
-    def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
-        """Deprecated: return whether the caller may read the row of a lookup in place of running its query."""
-        from .running.dml.point.lookups import is_current
-
-        _warn_of_lookups()
-        if self._closed or self.in_transaction or not is_current(self.context, lookup):
-            return False
-        self.statement, self.since = sql, time.time()
-        return True
-
-    def end_lookup(self, rows: int, key: object = None) -> None:
-        """Deprecated: count the query of `begin_lookup` in the statement statistics."""
-        _warn_of_lookups()
-        execution = Execution(self.statement, self.name, self.since, self.client.user, (key,), rows=rows)
-        self.context.gateway.monitor.finish(execution, time.time() - self.since)
 
     def catch_up(self) -> None:
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""

@@ -38,15 +38,8 @@ class BlankLines:
     @property
     def separators(self) -> bytes:
         """The pattern for a line that has no value."""
-        return (
-            b"(?:[ \t]|"
-            + re.escape(self.delimiter)
-            + b"|"
-            + re.escape(self.quote * 2)
-            + b"(?!"
-            + re.escape(self.quote)
-            + b"))++"
-        )
+        quote = re.escape(self.quote)
+        return rb"(?>[ \t]|%b|%b%b(?!%b))++" % (re.escape(self.delimiter), quote, quote, quote)
 
     def are_in(self, path: Path) -> bool:
         """Whether a file has any. Raises OSError."""
@@ -75,7 +68,7 @@ class BlankLines:
         quote, bounds = re.escape(self.quote), re.escape(self.delimiter) + rb"\r\n"
         # It matches up to a quoted value that is not closed, or is not closed as the standard requires.
         outside_quotes = re.compile(
-            b"(?:[^%b]++|(?<![^%b ])%b(?:[^%b]++|%b%b)*+%b(?![^%b ])|(?<=[^%b ])%b)*+"
+            b"(?>[^%b]++|(?<![^%b ])%b(?>[^%b]++|%b%b)*+%b(?![^%b ])|(?<=[^%b ])%b)*+"
             % (quote, bounds, quote, quote, quote, quote, quote, bounds, bounds, quote)
         )
         spans, position = [], 0

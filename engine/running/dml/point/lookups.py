@@ -42,15 +42,3 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
     if plan.filters or plan.key_set is not None or len(plan.table.layout.key) != 1:
         return None
     return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)
-
-
-def is_current(context: Context, lookup: Lookup) -> bool:
-    """Whether the row that a lookup finds is what its query would give in this session now."""
-    catalog, cluster = context.gateway.catalog, context.gateway.cluster
-    is_usual = context.plans_are_shared and not context.has_own_state and not context.temporaries
-    return (
-        is_usual
-        and context.statement_timeout_s is None
-        and (lookup.catalog_version, catalog.uncommitted) == (catalog.version, None)
-        and (cluster is None or context.reads.is_met(cluster))
-    )

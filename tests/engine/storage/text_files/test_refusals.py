@@ -43,6 +43,7 @@ def test_a_last_row_of_nulls_can_be_kept(session: Session, tmp_path: Path) -> No
     assert rows(session, "FROM sparse") == [(None, None)] * 2
 
 
+@pytest.mark.sql("embedded", "distributed")
 @pytest.mark.quick_cases(3)
 @pytest.mark.parametrize(
     ("text", "said", "options"),
