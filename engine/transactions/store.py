@@ -80,7 +80,7 @@ class ShardStore:
         """The sequence of the last entry that was applied."""
         self.committed = 0
         """The sequence of the last commit that counts as visible: in DuckDB, in the memtable, or after a restart."""
-        self._memory = memory
+        self.memory = memory
         self._staged = staged
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
         self._due_bytes = CHECKPOINT_BYTES
@@ -98,9 +98,9 @@ class ShardStore:
         """Work with the shard's file as this instance has just attached it: all later commits have to be replayed."""
         self._instance = instance
         self.memtable = Memtable(
-            instance, self.number, self._note_applied, self._memory, has_log=self.log is not None
+            instance, self.number, self._note_applied, self.memory, has_log=self.log is not None
         )
-        self.pinned = PinnedParts(instance, self.mutex, self._memory)
+        self.pinned = PinnedParts(instance, self.mutex, self.memory)
 
     def read_applied(self) -> None:
         """Find out how far the shard's file has come. Raises errors.Error."""
@@ -235,7 +235,7 @@ class ShardStore:
             self.pinned.store()
             with (
                 interruption.undisturbed(),
-                self._memory.reserve(is_long=True, failures=self._failed_checkpoints),
+                self.memory.reserve(is_long=True, failures=self._failed_checkpoints),
             ):
                 if self.log is not None:
                     self._note(connection)
@@ -271,7 +271,7 @@ class ShardStore:
     def is_checkpoint_due(self) -> bool:
         """Whether so much was logged that recovery would be slow, or indexes have to leave memory."""
         log, due_bytes = self.log, self._due_bytes
-        if self._memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:  # Not if one has just failed.
+        if self.memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:  # Not if one has just failed.
             due_bytes //= _INDEX_PART
         if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False

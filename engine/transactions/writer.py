@@ -207,7 +207,8 @@ class ShardWriter:
             return
         self.is_open = False
         try:
-            duck.clean_up(self.connection, "ROLLBACK")
+            with self.store.memory.reserve():  # DuckDB invalidates itself if it cannot read the undo log.
+                duck.clean_up(self.connection, "ROLLBACK")
         except Error as error:
             if error.sqlstate != "25P01" and self.store.supervisor.generation == self._generation:
                 raise
