@@ -15,6 +15,7 @@ from contextlib import suppress
 
 from ..errors import Error
 from ..storage import duck
+from ..storage.memory_budget import MemoryBudget
 
 CHECKPOINT_DELAY_S = 30.0
 """How long automatic checkpoints are deferred at most. A large load makes one due just when it is prepared."""
@@ -23,7 +24,8 @@ CHECKPOINT_DELAY_S = 30.0
 class StagedWrites:
     """Those of one database, by transaction id and shard. clock: monotonic, in seconds."""
 
-    def __init__(self, clock: Callable[[], float]) -> None:
+    def __init__(self, clock: Callable[[], float], memory: MemoryBudget | None = None) -> None:
+        self._memory = memory or MemoryBudget()
         self._clock = clock
         self._lock = threading.Lock()
         self._connections: dict[tuple[str, int], duck.Connection] = {}
@@ -48,7 +50,7 @@ class StagedWrites:
         with self._lock:
             for key in [key for key in self._connections if transaction in (None, key[0])]:
                 self._large.discard(key)
-                roll_back_and_close(self._connections.pop(key))
+                roll_back_and_close(self._connections.pop(key), self._memory)
             if transaction is None:
                 self._deferred_since_s = None
 
@@ -62,8 +64,8 @@ class StagedWrites:
             return self._clock() - self._deferred_since_s < CHECKPOINT_DELAY_S
 
 
-def roll_back_and_close(connection: duck.Connection) -> None:
+def roll_back_and_close(connection: duck.Connection, memory: MemoryBudget) -> None:
     """Dispose of a staged connection."""
-    with suppress(Error):  # A failed COMMIT has already ended the transaction.
+    with memory.reserve(), suppress(Error):  # A failed COMMIT has already ended the transaction.
         duck.clean_up(connection, "ROLLBACK")
     connection.close()

@@ -107,7 +107,7 @@ class Transactions:
         """How often `note_ddl` was called."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
-        self.staged = StagedWrites(time.monotonic)
+        self.staged = StagedWrites(time.monotonic, self.memory)
         self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
         self.outcomes = {"committed": 0, "rolled back": 0}
         """How many have ended so."""

@@ -201,7 +201,7 @@ class ShardWriter:
     def roll_back(self) -> None:
         """Leave the DuckDB transaction; one that DuckDB or a restart has ended counts as left. Raises errors.Error."""
         if self.staged is not None:
-            roll_back_and_close(self.staged)
+            roll_back_and_close(self.staged, self.store.memory)
             self.staged = None
         if not self.is_open:
             return
