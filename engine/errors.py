@@ -181,7 +181,7 @@ class LogFailedError(OperationalError):
 
 
 class NotShownError(OperationalError):
-    """The change is committed, but cannot be seen before the database is opened again."""
+    """The change is committed, but not visible yet. Only nodes of earlier versions raise this; later ones replay it."""
 
     sqlstate = "58030"
 

@@ -144,7 +144,7 @@ class Session(DeprecatedLookups):
         try:
             return self._execute(sql, parameters, rows, arrow, written)
         except QueryCanceledError as error:
-            was_aborted = self._reconnection.is_due and error.sqlstate == "40001"
+            was_aborted = self._reconnection.is_due() and error.sqlstate == "40001"
             if not (was_aborted and is_alone and is_repeatable(self.context, Statement(sql))):
                 raise
         self.resume()  # A restart of DuckDB has ended it, and it gets one more attempt.
@@ -181,7 +181,7 @@ class Session(DeprecatedLookups):
             else:
                 with translation.positions():
                     sql, result = self._run(translation.text, parameters, rows)
-            if self._reconnection.is_due and result.columns and not running.was_decided:
+            if self._reconnection.is_due() and result.columns and not running.was_decided:
                 result.close()  # It may have seen a part of the commit that failed.
                 raise self.context.gateway.transactions.supervisor.error()
         except BaseException as error:
@@ -221,14 +221,14 @@ class Session(DeprecatedLookups):
         if isinstance(error, QueryCanceledError):
             # Whoever waits for rows of a shard is not told why it was canceled.
             error = running.error or error
-        if self._reconnection.is_due and isinstance(error, Exception):
+        if self._reconnection.is_due() and isinstance(error, Exception):
             error = self._reconnection.explain(running, error)
         is_direct = self.client.protocol == EMBEDDED and not self.client.node  # A server logs a bug first.
         return as_error(error) if is_direct and is_bug(error) else error
 
     def resume(self) -> None:
         """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
-        if self._reconnection.is_due and self.running is None:
+        if self._reconnection.is_due() and self.running is None:
             self._reconnection.reconnect()
 
     def abort_for_restart(self) -> None:
@@ -243,7 +243,7 @@ class Session(DeprecatedLookups):
         It never waits or raises, so an event loop may call it.
         """
         context = self.context
-        if self._results.may_occupy or self._reconnection.is_due or not context.limits.enter(None):
+        if self._results.may_occupy or self._reconnection.is_due() or not context.limits.enter(None):
             return None
         began_at, began_s = time.time(), time.monotonic()
         execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
@@ -253,7 +253,7 @@ class Session(DeprecatedLookups):
         finally:
             context.wants_arrow = None
             context.limits.leave()
-        if plan.is_query and self._reconnection.is_due:
+        if plan.is_query and self._reconnection.is_due():
             return None
         if result is not None:
             self.statement, self.since = plan.shown, began_at

@@ -37,7 +37,6 @@ class Reconnection:
         self._results = results
         self._supervisor = context.gateway.transactions.supervisor
 
-    @property
     def is_due(self) -> bool:
         """Whether the session's instance has gone down."""
         return self.generation != self._supervisor.generation

@@ -2,9 +2,9 @@
 
 DuckDB has one pool for everything, and whoever allocates while it is full gets the error. A commit, rollback, flush,
 replay or checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can take
-that room too, so a watchdog keeps half of it free by canceling the largest one. If no query is the cause, it raises the limit
-further and logs a warning. The limit is lowered again when the last reservation ends. While statements compete for a
-full pool, the watchdog keeps a reserve all the time, so that small statements and logins get through.
+that room too, so a watchdog keeps half of it free by canceling the largest ones. If no query is the cause, it raises
+the limit further and logs a warning. The limit is lowered again when the last reservation ends. While statements
+compete for a full pool, the watchdog keeps a reserve all the time, so that small statements and logins get through.
 
 DuckDB cannot evict the blocks of an index that it has loaded. Indexes beyond half of the limit are therefore not
 charged to it, so that queries still run, and `check_load` stops their growth.

@@ -11,7 +11,8 @@
 - A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
   and another deletes them and applies the operations. For a large transaction, both commits only refer to the
   operations already logged (`pinned_parts.py`). Its DuckDB transactions stay open in between (`staged_writes.py`).
-- `store.py` is one shard as its transactions see it.
+- `store.py` is one shard as its transactions see it. If DuckDB fails to follow the WAL, `supervisor.py` keeps all
+  sessions away until the instance has been restarted.
 - Point writes bypass DuckDB: from a transaction's `write_set.py` they go to the shard's `memtable.py`, which is flushed
   when the shard is accessed in another way. `row_cache.py` has the rows that they read.
 
