@@ -49,6 +49,8 @@ _PRESSURE_S = 10.0
 _GROWTH_BYTES_PER_S = 500e6
 """About how fast a query can fill memory, per second of CPU time."""
 _CANCEL_PAUSE_S = 0.03
+_LEAST_VICTIM_SHARE = 64
+"""A statement that cannot hold this fraction of the limit is never canceled: an idle result may have the memory."""
 _WARN_PAUSE_S = 60.0
 _ATTEMPTS = 6
 _SAMPLES = 200
@@ -200,9 +202,8 @@ class MemoryBudget:
 
     def expire(self) -> None:
         """Start the watchdog's thread, because a reservation is lasting or the limit could not be lowered."""
-        if (
-            not self._is_watched
-        ):  # The shared watchdog must not wait for the lock. A second thread does no harm.
+        # The shared watchdog must not wait for the lock, and a second thread would do no harm.
+        if not self._is_watched:
             self._is_watched = True
             try:
                 start_thread(self._watch, name="duckraft-memory")
@@ -315,12 +316,15 @@ class MemoryBudget:
         victims = [one for one in statements if one.error is None]
         # One at a time is too slow if many grow at once. The excess is taken to be spread evenly.
         wanted = max(1, len(statements) * (usage.query_bytes - limit) // usage.query_bytes)
-        if time.monotonic() - self._canceled_at_s >= _CANCEL_PAUSE_S:
-            for _ in range(min(wanted - (len(statements) - len(victims)), len(victims))):
-                victims.remove(victim := largest(victims, self._samples))
-                victim.stop(_canceled())
-                self._canceled_at_s = time.monotonic()
-        return True
+        if time.monotonic() - self._canceled_at_s < _CANCEL_PAUSE_S:
+            return True
+        while len(statements) - len(victims) < wanted and (
+            victim := largest(victims, self._samples, limit // _LEAST_VICTIM_SHARE)
+        ):
+            victims.remove(victim)
+            victim.stop(_canceled())
+            self._canceled_at_s = time.monotonic()
+        return len(victims) < len(statements)
 
     def _warn(self, limit: int, reason: str) -> None:
         if time.monotonic() - self._warned_at_s >= _WARN_PAUSE_S:
@@ -334,8 +338,8 @@ class MemoryBudget:
         return duck.guarded(lambda: connection.execute(sql, parameters or None).fetchall())
 
 
-def largest(statements: Sequence[Running], samples: Sequence[Usage]) -> Running:
-    """Guess which statement holds the most memory, since DuckDB counts only the total.
+def largest(statements: Sequence[Running], samples: Sequence[Usage], least_bytes: int) -> Running | None:
+    """Guess which statement holds the most memory, since DuckDB counts only the total. None if all hold too little.
 
     A statement holds no more than it had the CPU time to fill, nor than the total has grown by since it began. Of those
     for which that is much, the youngest is chosen: the older ones were already running before the growth.
@@ -344,10 +348,13 @@ def largest(statements: Sequence[Running], samples: Sequence[Usage]) -> Running:
 
     def most_bytes(statement: Running) -> float:
         grown = sum(rise for at_s, rise in rises if rise > 0 and at_s >= statement.began_s)
-        return min(max(grown, 1), samples[-1].query_bytes, statement.cpu_s * _GROWTH_BYTES_PER_S)
+        if statement.began_s < samples[0].at_s:
+            grown += samples[0].query_bytes
+        return min(grown, samples[-1].query_bytes, statement.cpu_s * _GROWTH_BYTES_PER_S)
 
     bounds = {statement: most_bytes(statement) for statement in statements}
-    most = max(bounds.values())
+    if (most := max(bounds.values(), default=-1)) < least_bytes:
+        return None
     return max((one for one in statements if 2 * bounds[one] >= most), key=lambda one: one.began_s)
 
 

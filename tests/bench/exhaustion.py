@@ -159,8 +159,8 @@ def run(layout, seconds, sessions, limit):
             thread.join()
         load.wrong += [f"{one.name} has exited" for one in cluster.nodes.values() if one.has_ended]
         _check_afterwards(cluster, load)
-        for row in cluster["n1"].ask("CHECK REPLICAS") if size > 1 else ():
-            print(row)
+        checks = cluster["n1"].ask("CHECK REPLICAS") if size > 1 else ()
+        load.wrong += [f"CHECK REPLICAS: {row}" for row in checks if row[1] != "same"]
         logs = "".join(one.place.log.read_text() for one in cluster.nodes.values())
         load.wrong += cluster.bugs()
     lines = [

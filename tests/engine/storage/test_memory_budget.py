@@ -112,4 +112,5 @@ def test_the_largest_statement_is_the_youngest_that_had_the_time_to_take_the_mem
         Statement(2.6, 0.01),
         Statement(4.1, 0.5),
     )
-    assert largest([long_scan, hungry, starved, new], samples) is hungry
+    assert largest([long_scan, hungry, starved, new], samples, 10 * MB) is hungry
+    assert largest([starved, new], samples, 10 * MB) is None
