@@ -215,6 +215,12 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         _transactions,
         ("outcome",),
     ),
+    Metric(
+        "duckraft_duckdb_failures_total",
+        MetricKind.COUNTER,
+        "Failures of DuckDB that made the database restart it.",
+        lambda gateway: [((), gateway.transactions.supervisor.generation)],
+    ),
     Metric("duckraft_locks", MetricKind.GAUGE, "Locks that are `held` or `waited for`.", _locks, ("state",)),
     Metric(
         "duckraft_row_cache_lookups_total",
