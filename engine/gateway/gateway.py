@@ -21,7 +21,7 @@ from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
-from ..errors import Error, InternalError, ProgrammingError
+from ..errors import Error, InternalError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
 from ..services.databases import MAIN, Databases
@@ -34,12 +34,12 @@ from ..storage.memory_budget import MemoryBudget
 from ..storage.scratch import Scratch
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
-from ..types import quote_identifier, quote_string
+from ..types import quote_string
 from . import user_catalog
 from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
 from .home import HOME
-from .instance import open_instance
+from .instance import open_instance, restore_settings
 from .sequence_blocks import SequenceBlocks
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
@@ -171,12 +171,7 @@ class Gateway:
         """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
         threads, _ = duck.options_of(self.instance_in_any_state)
         self._use(instance := open_instance(threads, self.transactions.memory.setting))
-        for name, value in self.global_settings.items():
-            try:
-                duck.execute(instance, f"SET GLOBAL {quote_identifier(name)} = {quote_string(value)}")
-            except ProgrammingError as error:
-                if error.sqlstate != "42704":  # It belongs to an extension that is not loaded again.
-                    raise
+        restore_settings(instance, self.global_settings)
         if self.own_settings:
             user_catalog.show_settings(instance, self.own_settings)
         self.names_epoch = object()

@@ -5,13 +5,44 @@ Promises: it needs little of the engine, so that a program can have it opened in
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from ..errors import Error
+from ..lazy import logger
 from ..storage import duck
+from ..types import quote_identifier, quote_string
 from . import user_catalog
+
+log = logger("duckraft.recovery")
+
+_RESTRICTIONS = ("allow", "autoinstall_known", "autoload", "disabled_filesystems", "enable_external_access")
+"""How the names of the settings begin without which an instance must not serve."""
 
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
     """A new one. The arguments are those of `duck.open_instance`. Raises errors.Error."""
     return furnished(duck.open_instance(threads, memory_limit))
+
+
+def restore_settings(instance: duck.Connection, settings: Mapping[str, str]) -> None:
+    """Give a new instance the global settings of its predecessor. Raises errors.Error if a restriction fails.
+
+    Any other setting is skipped with a warning: it may belong to an extension that is not loaded again.
+    """
+    # One setting may depend on a later one, such as `external_threads` on `threads`, so each gets a second try.
+    for name in [name for name, value in settings.items() if _set(instance, name, value) is not None]:
+        if (error := _set(instance, name, settings[name])) is not None:
+            if name.startswith(_RESTRICTIONS):
+                raise error
+            log.warning('could not restore the setting "%s" (SQLSTATE %s)', name, error.sqlstate)
+
+
+def _set(instance: duck.Connection, name: str, value: str) -> Error | None:
+    try:
+        duck.execute(instance, f"SET GLOBAL {quote_identifier(name)} = {quote_string(value)}")
+    except Error as error:
+        return error
+    return None
 
 
 def furnished(instance: duck.Connection) -> duck.Connection:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..catalog.model import Catalog, Sequence
@@ -152,12 +153,14 @@ class SequenceBlocks:
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
         """(key, last value, lowest, highest, step, whether it cycles) of each sequence that was drawn from."""
         with self._gateway.asking(about_rows=False) as connection:
-            found = duck.rows(
+            ask = partial(
+                duck.rows,
                 connection,
                 "SELECT system.main.lower(schema_name), system.main.lower(sequence_name), last_value,"
                 " min_value, max_value, increment_by, cycle"
                 f" FROM system.main.duckdb_sequences() WHERE database_name = '{HOME}' AND last_value IS NOT NULL",
             )
+            found = self._gateway.transactions.memory.run_small(ask)  # Its statement may have committed.
         return [
             ((schema, name), last, low, high, step, cycles)
             for schema, name, last, low, high, step, cycles in found

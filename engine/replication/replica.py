@@ -167,7 +167,7 @@ class Replica:
         recover_shards(gateway, directory, self.journal)
         if not self.ready.is_set():
             return
-        if self.is_primary:
+        if self.is_primary and not self._is_wrong(self.journal.driver.status()):
             settle_tables(gateway)
             show_all(gateway, lambda: redo(gateway))
             settle_definitions(gateway)

@@ -69,6 +69,7 @@ _MAY_NAME = frozenset(
         *(StatementKind.ATTACHMENT, StatementKind.FILES),
     }
 )
+_WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
 
@@ -321,9 +322,22 @@ def _run_allowed(context: Context, statement: Statement, parameters: Parameters)
     result = _run(context, statement, parameters)
     is_replica = context.gateway.cluster is not None and not context.gateway.cluster.is_primary
     if not is_replica and context.gateway.sequences.may_draw(statement.written):
-        result.before_rows(context.gateway.sequences.settle)
+        result.before_rows(partial(_reserve_drawn, context, statement))
         return last_value.after_statement(context, statement.written, result)
     return result
+
+
+def _reserve_drawn(context: Context, statement: Statement) -> None:
+    """Reserve the sequence values that a statement has drawn. Raises errors.Error."""
+    try:
+        context.gateway.sequences.settle()
+    except Error:
+        # A commit has reserved its values itself, and nothing else that a write has done survives a restart.
+        is_restarted = context.connections.instance is not context.gateway.instance_in_any_state
+        if statement.kind not in _WRITES or not (
+            is_restarted or context.gateway.transactions.supervisor.is_down
+        ):
+            raise
 
 
 def _check(context: Context, statement: Statement) -> None:

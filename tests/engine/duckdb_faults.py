@@ -135,6 +135,7 @@ def point_writes(batch):
 SCENARIOS = {  # For a batch: the statements before the fault, and those during it.
     "commit": lambda batch: ([], [load(batch)]),
     "transaction": lambda batch: ([], ["BEGIN", load(batch), "SELECT count(*) FROM t", "COMMIT"]),
+    "sequence": lambda batch: ([], [f"INSERT INTO t SELECT -nextval('s'), {batch} FROM range({ROWS})"]),
     "returning": lambda batch: ([], [f"{load(batch)} RETURNING id"]),
     "prepared": lambda batch: (["BEGIN", load(batch), "PREPARE TRANSACTION 'p'"], ["COMMIT PREPARED 'p'"]),
     "flush": lambda batch: (point_writes(batch), ["SELECT sum(batch) FROM t"]),
@@ -149,6 +150,7 @@ SCENARIOS = {  # For a batch: the statements before the fault, and those during 
         ["CREATE TABLE u SHARD BY HASH (id) SHARDS 2 AS FROM t", "DROP TABLE u"],
     ),
 }
+_MAY_BE_UNKNOWN = ("ddl", "ddl in a transaction", "new table")
 
 
 class Trial:
@@ -161,6 +163,7 @@ class Trial:
         self._expected = {}
         self._batches = itertools.count(1)
         self._session.execute(TABLE)
+        self._session.execute("CREATE SEQUENCE s")
         catch_up()
 
     def run(self, scenario, fault, is_target, victim=0):
@@ -199,6 +202,7 @@ class Trial:
     def _check(self, scenario, batch, error, *, is_written):
         session = self._session
         assert error is None or error.sqlstate in ("53200", "40001", "40003", "XX000")
+        assert error is None or error.is_undone or scenario in _MAY_BE_UNKNOWN
         if session.in_transaction:
             session.execute("ROLLBACK")
         if scenario == "prepared" and self._databases[0].gateway.transactions.prepared.names:

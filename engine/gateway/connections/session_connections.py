@@ -15,8 +15,9 @@ from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...access.closed_files import closed
-from ...errors import Error, Notice, ProgrammingError
+from ...errors import Error, Notice
 from ...storage import duck, settings, shard
+from ...storage.error_monitor import OUT_OF_MEMORY
 from ...storage.returning import WantsExact
 from ...transactions.transactions import Transactions
 from ...types import Parameters
@@ -89,8 +90,12 @@ class SessionConnections:
         for key, (sql, parameters) in list(self._settings.items()):
             try:
                 duck.execute(self.gateway, sql, parameters)
-            except ProgrammingError:  # It names an extension or a temporary object, which is lost.
-                del self._settings[key]
+            except Error as error:
+                if error.sqlstate in (OUT_OF_MEMORY, "XX000"):
+                    raise
+                del self._settings[key]  # It needs an extension, a temporary object or access to a file.
+                message = f'setting "{key.strip()}" was reset by a restart of DuckDB: {error.message}'
+                self.notices.append(Notice(message, "01000", severity="WARNING"))
 
     def _new_gateway(self) -> duck.Connection:
         connection = duck.cursor(self.instance)

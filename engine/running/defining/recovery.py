@@ -51,8 +51,8 @@ def settle_definitions(gateway: Gateway) -> None:
         return
     gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
     transaction = gateway.transactions.active.get(uncommitted.transaction)
-    if transaction is not None and transaction.state is State.PREPARED:
-        return
+    if transaction is not None and transaction.state in (State.PREPARED, State.COMMITTING):
+        return  # One that is committing through a restart of DuckDB may be about to become prepared.
     try:
         definitions.end()
     except Error as error:
@@ -88,7 +88,7 @@ def show_all(
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
     gateway.views.show_over_groups(gateway.catalog.grouped.values())
-    if is_changing:
+    if is_changing or gateway.catalogs.noted is not None:
         for table in shown_tables(gateway.catalog):
             with suppress(ProgrammingError):
                 gateway.views.show(table)

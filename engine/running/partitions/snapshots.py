@@ -55,12 +55,14 @@ class Snapshots:
         self._sql = sql
         self._parameters = copy.deepcopy(parameters)  # The caller may go on changing its lists.
         self._lock = threading.RLock()  # A result that is collected as garbage gives its connection back.
+        self._generation = 0
         self._free: dict[int, list[duck.Connection]] = {}
         self._in_use: dict[duck.Connection, int] = {}
 
     def take(self, context: Context, places: Collection[int]) -> None:
         """Have the snapshots show what is committed now, with the settings of a session. Raises errors.Error."""
         transactions = context.gateway.transactions
+        self._generation = transactions.supervisor.generation
         for place in places:
             copies = self._free[place] = []
             copies.extend(
@@ -78,6 +80,12 @@ class Snapshots:
 
     def read(self, context: Context, place: int) -> Result:
         """The rows of the query on one shard, as Arrow. Raises errors.Error."""
+        if context.gateway.transactions.supervisor.generation != self._generation:
+            raise OperationalError(
+                "the snapshot of the partition is no longer available: DuckDB was restarted",
+                sqlstate="55000",
+                hint="Request new partitions.",
+            )
         connection = self._borrow(place)
         stop = _Stopping(connection)
         context.connections.on_interrupt.add(stop)

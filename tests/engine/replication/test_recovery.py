@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import threading
+
 import pytest
 
+from duckraft.engine.errors import Error
 from tests.engine import duckdb_faults
-from tests.engine.duckdb_faults import FAULTS, internal_error
+from tests.engine.duckdb_faults import FAULTS, Injection, calls, internal_error, is_statement
 
-from .in_process import Members, others
+from .in_process import Members, others, wait_for
 
 
 @pytest.mark.quick_cases(1)
@@ -44,3 +47,26 @@ def test_large_aborted_and_prepared_loads_are_replayed_as_they_were(tmp_path):
         for member in (primary, replica):
             assert member.run("SELECT count(*), max(id) FROM t") == [(180_000, 359_999)]
             assert member.failures == []
+
+
+@pytest.mark.slow
+def test_a_primary_that_is_deposed_during_its_restart_leaves_its_ddl_to_the_next(tmp_path):
+    with Members(tmp_path) as members:
+        old = members.primary()
+        old.run(duckdb_faults.TABLE)
+        gateway, may_restart = old.database.gateway, threading.Event()
+        supervisor = gateway.transactions.supervisor
+        supervisor.restart = lambda restart=supervisor.restart: may_restart.wait() and restart()
+        injection = Injection("internal", set(), lambda: gateway.instance, calls(is_statement, "COMMIT"))
+        try:
+            with injection.active(), pytest.raises(Error):
+                old.run("DROP TABLE t")
+            members.cut.add(old.number)
+            members.primary().run("CREATE TABLE u AS SELECT 1 AS a")
+            members.cut.clear()
+            wait_for(lambda: not old.replica.journal.driver.status().leads)
+        finally:
+            may_restart.set()
+        supervisor.wait()
+        old.caught_up()
+        assert (old.run("FROM u"), old.failures) == ([(1,)], [])

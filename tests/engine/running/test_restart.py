@@ -5,20 +5,23 @@ from __future__ import annotations
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from unittest.mock import Mock
 
 import pytest
 
+import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.services.sessions import Client
 from duckraft.engine.transactions import supervisor
+from duckraft.engine.transactions.prepared import PreparedTransactions
 from duckraft.engine.transactions.store import ShardStore
 from tests.engine import duckdb_faults
+from tests.engine.backup.standby.pair import Pair, contents
 from tests.engine.damage import error_of, make, values
-from tests.engine.duckdb_faults import FAULTS, internal_error, invalidate
+from tests.engine.duckdb_faults import FAULTS, Injection, calls, internal_error, invalidate
 from tests.engine.replication.in_process import wait_for
 from tests.engine.running.distributed.in_process import InProcess
 
@@ -118,6 +121,65 @@ def test_an_open_transaction_is_aborted_and_a_prepared_one_keeps_its_locks(datab
         open_one.execute("UPDATE t SET v = 3 WHERE k = 1")
     prepared.execute("COMMIT PREPARED 'p'")
     assert values(open_one) == {1: 1, 2: 1, 101: 0, 102: 0}
+
+
+def test_ddl_that_is_being_prepared_survives(database, monkeypatch):
+    session, keep = database.session(), PreparedTransactions.keep
+
+    def keep_after_a_restart(*arguments):
+        internal_error(database.gateway.instance)
+        wait_for(lambda: not database.gateway.transactions.supervisor.is_down)
+        keep(*arguments)
+
+    monkeypatch.setattr(PreparedTransactions, "keep", keep_after_a_restart)
+    for sql in ("BEGIN", "CREATE TABLE u AS SELECT 1 AS a", "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"):
+        session.execute(sql)
+    assert rows(session, "FROM u") == [(1,)]
+
+
+def test_settings_that_cannot_be_repeated_keep_nothing_down(database, tmp_path):
+    session = database.session()
+    for setting in (
+        "threads = 4",
+        "external_threads = 2",
+        "threads = 3",
+        f"log_query_path = '{tmp_path}/log'",
+    ):
+        session.execute(f"SET {setting}")
+    session.execute("SET enable_external_access = false")
+    database.gateway.global_settings["s3_region"] = "of an extension"
+    fail(database)
+    assert rows(
+        session, "SELECT current_setting('external_threads'), current_setting('enable_external_access')"
+    ) == [(2, False)]
+    assert ["log_query_path" in notice.message for notice in session.take_notices()] == [True]
+
+
+def test_partitions_have_to_be_requested_again(tmp_path):
+    with duckraft.connect(tmp_path) as connection:
+        connection.execute("CREATE TABLE t SHARD BY HASH (a) SHARDS 2 AS FROM range(10) r(a)")
+        with connection.partitions("FROM t") as partitions:
+            fail(connection.database)
+            assert error_of(partitions[0].to_arrow_table).sqlstate == "55000"
+
+
+@pytest.mark.slow
+def test_a_standby_continues_after_a_failure_in_the_middle_of_ddl(tmp_path):
+    with closing(Pair(tmp_path)) as pair:
+        pair.follow(
+            "CREATE TABLE t (a INT, b INT) SHARD BY HASH (a) SHARDS 2",
+            "INSERT INTO t SELECT i, i FROM range(9) r(i)",
+        )
+        pair.change("INSERT INTO t VALUES (10, 10)")
+        gateway = pair.standby.gateway
+        is_target = calls(lambda thread: thread.name == "duckraft-standby", "COMMIT")
+        with Injection("internal", set(), lambda: gateway.instance, is_target).active():
+            pair.source.session().execute("ALTER TABLE t DROP b")
+            pair.archiver.flush()
+            wait_for(lambda: gateway.transactions.supervisor.generation)
+        gateway.transactions.supervisor.wait()
+        pair.change("INSERT INTO t VALUES (11)")
+        assert contents(pair.standby) == contents(pair.source)
 
 
 def test_a_lost_temporary_table_does_not_expose_the_one_that_it_hid(database):
