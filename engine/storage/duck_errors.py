@@ -40,6 +40,7 @@ _BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
 
 _OWN_NAME_SUGGESTED = regex(r'\nDid you mean "duckraft_[^\n]*')
 _INVALIDATED = "has been invalidated"
+_AFTERMATH = f"{_INVALIDATED} because"
 _FAILED_COMMIT = "Failed to commit"
 _LACKS_MEMORY = regex(r"(?:failed to|could not) (?:pin|allocate) (?:block|data) of size|Out of Memory Error")
 _HINTS = {
@@ -132,6 +133,11 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
         sqlstate = OUT_OF_MEMORY
     if sqlstate == OUT_OF_MEMORY:
         message = message.partition("\n\nPossible solutions:")[0]  # They name settings that do not help here.
+    if sqlstate == "XX000" and (_AFTERMATH in message or issubclass(duck_class, _duckdb.ConnectionException)):
+        kind, sqlstate = (
+            errors.OperationalError,
+            "58030",
+        )  # It is not this call's fault, and passes with a restart.
     hint = _HINTS.get(sqlstate)
     return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
 
@@ -143,7 +149,7 @@ def is_invalidated(exception: _duckdb.Error) -> bool:
 
 def is_aftermath(error: errors.Error) -> bool:
     """Whether an error only says that an earlier one has invalidated a database or its instance."""
-    return f"{_INVALIDATED} because" in error.message
+    return _AFTERMATH in error.message
 
 
 def mentions_memory(error: errors.Error) -> bool:

@@ -90,6 +90,7 @@ class _Runner:
         with self._session:
             while (task := self._task()) is not None:
                 try:
+                    self._session.resume()  # Some steps use its connections without a statement.
                     self._take_on(task)
                     self._failures = self._faults = 0
                 except tasks.SteeredError:
