@@ -297,7 +297,6 @@ class ShardStore:
             raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:
             with self.mutex:  # A commit that is on its way is noted, too.
-                self.supervisor.check()
                 self._note(self._instance)
 
     def keep(self, rows: WriteSet, sequence: int) -> None:
