@@ -36,7 +36,12 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     gateway, running = context.gateway, interruption.current()
     has_more_room = gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
-    if running is None or running.was_decided or not error.is_undone or not is_repeatable(context, statement):
+    if (
+        running is None
+        or running.was_decided
+        or not error.is_undone
+        or not (is_repeatable(context, statement) or _is_cheap_setting(context, statement))
+    ):
         return False
     if has_more_room:
         return True
@@ -46,6 +51,12 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
     time.sleep(_PAUSE_S)
     running.check()
     return True
+
+
+def _is_cheap_setting(context: Context, statement: Statement) -> bool:
+    """Logins run these. A lower `memory_limit` that cannot be met is refused at once."""
+    is_alone = context.connections.transactions.current is None
+    return is_alone and statement.kind is StatementKind.SETTING and "memory" not in statement.text.lower()
 
 
 def is_repeatable(context: Context, statement: Statement) -> bool:

@@ -145,8 +145,8 @@ class MemoryBudget:
                 self._reservations.pop(token, None)
                 if not self._reservations:
                     watchdog.forget(self)
-                    if self._raised_bytes is not None and not self._adjust(_POLL_S):
-                        self.expire()
+                    if self._raised_bytes is not None:
+                        self.adjust(_POLL_S)
 
     def insist(self, work: Callable[[], _T]) -> _T:
         """Run repeatable work in a reserve that grows whenever it runs out of memory. Raises errors.Error."""
@@ -170,11 +170,16 @@ class MemoryBudget:
                 raise
         return self.insist(work)
 
-    def adjust(self) -> bool:
-        """Bring DuckDB's limit up to date, as after a lack of memory. Returns whether it has risen for indexes."""
+    def adjust(self, age_s: float = 0.0) -> bool:
+        """Bring DuckDB's limit up to date, as after a lack of memory. Returns whether it has risen for indexes.
+
+        age_s: how old a measurement may be. While statements compete, this is left to the watchdog.
+        """
+        if self._is_watched and self._is_contended():
+            return False
         with self._lock:
             before_bytes = self._index_room_bytes
-            if not self._adjust(0.0):
+            if not self._adjust(age_s):
                 self.expire()
             return self._index_room_bytes > before_bytes
 
@@ -187,8 +192,9 @@ class MemoryBudget:
     def check_load(self, table: str, rows: Callable[[], int]) -> None:
         """Raise OperationalError (53200) if a table's index must not grow. rows: counts the rows that it indexes."""
         limit = self.limit_bytes
-        with self._lock, suppress(Error):
-            self._measure(_FRESH_S)
+        if not self._is_watched:  # Otherwise the measurement is fresh.
+            with self._lock, suppress(Error):
+                self._measure(_FRESH_S)
         index_bytes = self._samples[-1].index_bytes
         if limit is not None and index_bytes > limit and rows() * _ENTRY_BYTES > limit // _LARGE_INDEX_SHARE:
             raise OperationalError(
@@ -213,52 +219,64 @@ class MemoryBudget:
     def _watch(self) -> None:
         while True:
             with self._lock:
-                if self._adjust(_POLL_S / 2) and not self._reservations:
+                began_s = time.monotonic()
+                if self._adjust(_POLL_S / 2, may_spill=True) and not self._reservations:
                     self._is_watched = False
                     return
-            time.sleep(_POLL_S)
+            # Commits wait for the lock while DuckDB spills, so they get as much time again.
+            time.sleep(min(max(_POLL_S, time.monotonic() - began_s), _FRESH_S))
 
-    def _adjust(self, age_s: float) -> bool:
+    def _adjust(self, age_s: float, *, may_spill: bool = False) -> bool:
         """Set DuckDB's limit for the present reservations. Returns False if this has to be repeated soon."""
+        is_contended = self._is_contended()
         try:
             if (limit := self.limit_bytes) is None:
                 return True
-            is_contended = self._is_under_pressure and sum(1 for _ in self._statements()) > 1
             if not (self._reservations or is_contended):
                 return self._restore(limit, age_s)
-            self._keep_room(limit, age_s)
+            self._keep_room(limit, age_s, may_spill=may_spill)
         except Error as error:  # Even SET needs 2 kB. Any other error is the supervisor's concern.
             return error.sqlstate != OUT_OF_MEMORY or not any(self._statements())
         return not is_contended
+
+    def _is_contended(self) -> bool:
+        return self._is_under_pressure and sum(1 for _ in self._statements()) > 1
 
     @property
     def _is_under_pressure(self) -> bool:
         return time.monotonic() - max(error_monitor.out_of_memory_at_s, self._canceled_at_s) < _PRESSURE_S
 
-    def _keep_room(self, limit: int, age_s: float) -> None:
+    def _keep_room(self, limit: int, age_s: float, *, may_spill: bool) -> None:
         now_s, reservations = time.monotonic(), self._reservations.values()
         is_long = any(long_at_s <= now_s for long_at_s, _ in reservations)
         failures = max((count for _, count in reservations), default=0)
         least = LONG_RESERVE_BYTES if is_long else SHORT_RESERVE_BYTES
         reserve = max(least, limit // _RESERVE_SHARE) << failures
         if failures or self._is_under_pressure:
-            self._raise_to(limit + reserve)  # First: measuring needs memory, too.
+            # First, since measuring needs memory too. Competing statements may have taken one reserve already.
+            self._raise_to(
+                limit + reserve + (SHORT_RESERVE_BYTES if reservations and self._is_watched else 0)
+            )
         usage = self._measure(age_s)
         if self._raised_bytes is None and usage.working_bytes + reserve <= limit:
             return
         base = _base(limit, usage)
         self._raise_to(base + reserve)
-        fits = usage.working_bytes <= base + reserve // 2
+        level = base + reserve // 2
+        # A short reservation is over before a test would help, and the test itself might fail it.
+        is_tested = usage.working_bytes > level and may_spill and (is_long or not reservations)
+        fits = usage.working_bytes <= level or (
+            is_tested and usage.unspillable_bytes <= base and self._can_evict_to(level)
+        )
+        is_excess = usage.unspillable_bytes > base or (
+            not fits and (is_tested or usage.working_bytes > base + 2 * reserve)
+        )
+        is_relieved = is_excess and self._relieve(limit, usage)
         if fits and not reservations and self._raised_bytes != base + reserve:
             self._set(base + reserve)
-        # A short reservation is over before a test would help, and the test itself might fail it.
-        is_tested = not fits and (is_long or not reservations)
-        if usage.unspillable_bytes <= base and (not is_tested or self._can_evict_to(base + reserve // 2)):
-            return
-        is_relieved = self._relieve(limit, usage)
-        if reservations and not fits:
+        elif reservations and not fits:
             self._raise_to(usage.working_bytes + reserve)
-            if not is_relieved:
+            if is_excess and not is_relieved:
                 self._warn(limit, "a commit, checkpoint or WAL replay needs more")
 
     def _restore(self, limit: int, age_s: float) -> bool:

@@ -259,12 +259,9 @@ class PostgresConnection(Connection[messages.Message]):
             options = parameters.pop("options", "")
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
-            memory = self.served.gateway.transactions.memory
-            state = memory.run_small(
-                lambda: ClientState(self.served, lambda: self.session, start, self._facts())
-            )
-            reported = memory.run_small(state.settings.reported)
+            state = ClientState(self.served, lambda: self.session, start, self._facts())
             self._number = process(state.session.name)
+            reported = self.served.gateway.transactions.memory.run_small(state.settings.reported)
         except Error as error:
             self._leave(error)
         self._backend = Backend(self, state, self.listening, is_console=database == console.DATABASE)

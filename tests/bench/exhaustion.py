@@ -27,8 +27,8 @@ HEAVY = (
 """None of them can spill."""
 _PARTIAL = f"SELECT id // {BATCH_ROWS}, count(*) FROM event GROUP BY 1 HAVING count(*) <> {BATCH_ROWS}"
 _TOTAL = "SELECT sum(balance) FROM account"
-_HARMLESS = ("ok", "53200", "57014", "40001", "40P01")
-"""What a statement may end with under this load. None of them leaves its outcome open."""
+_OF_LOAD = ("53200", "57014", "40001", "40P01", "55P03", "57P03", "40003", "08007")
+"""What a statement may end with: no memory, a conflict, or a timeout because the queries also take all CPU time."""
 
 
 def _connect(place):
@@ -50,6 +50,8 @@ class Load:
 
     def __init__(self):
         self.outcomes, self.wrong, self.batches = Counter(), [], set()
+        self.unknown = set()
+        """The batches whose outcome their client did not learn."""
         self.is_over = threading.Event()
         self._numbers = itertools.count()
 
@@ -66,7 +68,7 @@ class Load:
                     self.outcomes[step.__name__, "ok"] += 1
                 except psycopg.Error as error:
                     self.outcomes[step.__name__, error.sqlstate] += 1
-                    if error.sqlstate not in _HARMLESS:
+                    if error.sqlstate not in _OF_LOAD:
                         self.wrong.append(f"{step.__name__}: {error.sqlstate} {error}")
                     self.is_over.wait(0.1)
 
@@ -83,9 +85,13 @@ class Load:
 
     def insert(self, connection):
         number = next(self._numbers)
-        connection.execute(
-            f"INSERT INTO event SELECT {number * BATCH_ROWS} + i, md5(i::VARCHAR) FROM range({BATCH_ROWS}) r(i)"
-        )
+        rows = f"SELECT {number * BATCH_ROWS} + i, md5(i::VARCHAR) FROM range({BATCH_ROWS}) r(i)"
+        try:
+            connection.execute(f"INSERT INTO event {rows}")
+        except psycopg.Error as error:
+            if error.sqlstate in ("40003", "08007"):
+                self.unknown.add(number)
+            raise
         self.batches.add(number)
 
     def audit(self, connection):
@@ -123,9 +129,9 @@ def _check_afterwards(cluster, load):
             found = {
                 number for (number,) in connection.execute(f"SELECT DISTINCT id // {BATCH_ROWS} FROM event")
             }
-        if found != load.batches:
+        if found - load.unknown != load.batches:
             load.wrong.append(
-                f"{one.name} differs from the acknowledged batches in {sorted(found ^ load.batches)}"
+                f"{one.name} differs from the acknowledged batches in {sorted((found - load.unknown) ^ load.batches)}"
             )
 
 

@@ -192,9 +192,9 @@ class _Room:
             # On a connection of its own, where a mistake in the text ends no transaction.
             with connections.reader(None) as connection:
                 kept = kept_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
-        except Error as error:
-            if error.sqlstate.startswith("57"):  # It was cancelled.
-                raise
+        except QueryCanceledError:  # Whatever its SQLSTATE. A cancel that is ignored is not repeated.
+            raise
+        except Error:
             return False  # It is wrong, or names what only the session has.
         if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True

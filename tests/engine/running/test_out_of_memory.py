@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, QueryCanceledError
 from tests.engine.duckdb_faults import Injection, calls, is_statement
 
 INSERT = "INSERT INTO t SELECT i, i FROM range(10) r(i)"
@@ -71,3 +72,12 @@ def test_an_autocommit_session_never_finds_itself_in_an_aborted_transaction(tmp_
             if call is None:
                 break
         assert len(tried) > 3
+
+
+def test_a_cancel_for_memory_is_not_lost_in_the_estimate_of_a_query(session, monkeypatch):
+    canceled = QueryCanceledError("out of memory", sqlstate="53200")
+    session.execute(INSERT)
+    monkeypatch.setattr("duckraft.engine.running.reading.memory._FITTING", 1 << 60)
+    monkeypatch.setattr("duckraft.engine.running.reading.appetite.kept_bytes", Mock(side_effect=canceled))
+    with pytest.raises(QueryCanceledError):
+        session.execute("FROM t ORDER BY n")
