@@ -12,10 +12,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ..errors import Error, NotSupportedError
+from ..errors import Error, NotSupportedError, QueryCanceledError
 from ..lazy import dataclass
 from ..sql.sequences import draws
 from ..storage import duck
+from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.returning import Texts
 from ..types import Column, Parameters
 from .result import Result, columns_of
@@ -144,7 +145,8 @@ class Opening:
                 return False
             relation = duck.relation(self._connection, self._sql, self._parameters, self._parsed)
         except Error as error:
-            if error.position is None:
+            is_stopped = isinstance(error, QueryCanceledError) or error.sqlstate == OUT_OF_MEMORY
+            if error.position is None and not is_stopped:
                 return False  # DuckDB tells where a mistake is when the text itself is run.
             raise
         columns = self._named(columns_of(relation))

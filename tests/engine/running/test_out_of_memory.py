@@ -9,7 +9,10 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
-from tests.engine.duckdb_faults import Injection, calls, is_statement
+from duckraft.engine.results.opening import always
+from duckraft.engine.storage import duck
+from tests.engine.damage import error_of
+from tests.engine.duckdb_faults import Injection, calls, is_statement, out_of_memory
 
 INSERT = "INSERT INTO t SELECT i, i FROM range(10) r(i)"
 
@@ -81,3 +84,15 @@ def test_a_cancel_for_memory_is_not_lost_in_the_estimate_of_a_query(session, mon
     monkeypatch.setattr("duckraft.engine.running.reading.appetite.kept_bytes", Mock(side_effect=canceled))
     with pytest.raises(QueryCanceledError):
         session.execute("FROM t ORDER BY n")
+
+
+def test_a_query_that_fails_while_it_is_bound_does_not_run_again_in_its_aborted_snapshot(
+    session, monkeypatch
+):
+    def fail(connection, sql, *_):
+        raise out_of_memory(connection, sql)
+
+    session.execute(INSERT)
+    monkeypatch.setattr(duck, "relation", fail)
+    error = error_of(lambda: session.execute("FROM t ORDER BY n", arrow=always))
+    assert error.sqlstate == "53200"
