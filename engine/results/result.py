@@ -536,5 +536,6 @@ class Result:
 
 
 def columns_of(connection: duck.Connection | duck.Relation) -> tuple[Column, ...]:
-    """The columns of the statement that `connection` ran last, or of a relation."""
-    return tuple(Column(str(item[0]), str(item[1])) for item in connection.description or ())
+    """The columns of the statement that `connection` ran last, or of a relation. Raises errors.Error."""
+    description = duck.guarded(lambda: connection.description)  # A relation is bound again for it.
+    return tuple(Column(str(item[0]), str(item[1])) for item in description or ())

@@ -3,8 +3,8 @@
 A statement runs from its start until its last row was read, in calls of its session; `Running` is one such statement.
 Promises: a cancel is not lost, wherever the statement is (between two steps, planning, waiting for a lock, with a
 reader who takes his time): the longer ones ask (`check`), and DuckDB is interrupted again and again until the statement
-has noticed. Once it has, nothing interrupts it any more. What is decided is not interrupted either, such as shards that
-commit, nor what cleans up (`undisturbed`). The statement after it is never hit.
+has noticed. Once it has, it is left to unwind, unless it keeps working. What is decided is not interrupted, such as
+shards that commit, nor what cleans up (`undisturbed`). The statement after it is never hit.
 Leaves to others: which connections to interrupt (`gateway/connections`), who cancels (`session.py`).
 """
 
@@ -24,6 +24,9 @@ from ..threads import start_thread
 
 _REPEAT_S = 0.01
 """DuckDB forgets an interrupt that comes before it has begun to run what it was given."""
+
+_UNWIND_CPU_S, _UNWIND_POLL_S = 0.5, 0.1
+"""A statement that uses so much CPU time after it has noticed a cancel has ignored it."""
 
 _LINGER_S = 1.0
 """How long the watchdog stays without work, since the next statement will have a deadline too."""
@@ -57,7 +60,9 @@ class Running:
         "_deadline",
         "_entered_at",
         "_error",
+        "_holds",
         "_lock",
+        "_noticed_cpu_s",
         "_state",
         "_token",
         "_waited_s",
@@ -79,6 +84,9 @@ class Running:
         self._cpu = (time.CLOCK_MONOTONIC, 0.0)
         """The CPU clock of the thread that works on it, and its reading when that began."""
         self._state = _State.STOPPABLE
+        self._holds = 0
+        self._noticed_cpu_s: float | None = None
+        """Its CPU time when it noticed that it must stop, until it has ended."""
         self._token: Token[Running | None] | None = None
         self._wake: Callable[[], None] | None = None
         self.was_decided = False
@@ -145,7 +153,8 @@ class Running:
 
     def end(self) -> None:
         """It is over: nothing of it can hit what comes after."""
-        self._become(_State.OVER)
+        with self._lock:
+            self._state, self._noticed_cpu_s = _State.OVER, None
         if self._watched:
             watchdog.forget(self)
         on_end, self.on_end = self.on_end, None
@@ -159,16 +168,33 @@ class Running:
 
     def expire(self) -> None:
         """As `cancel`, because its time is up; or once more, since it has not noticed yet."""
+        if self._is_unwinding():
+            return
         error = self._error
         if error is None and self._deadline is not None and time.monotonic() >= self._deadline:
             error = QueryCanceledError("canceling statement due to statement timeout")
         if error is not None:
             self.stop(error)
 
+    def _is_unwinding(self) -> bool:
+        """Whether it has noticed that it must stop, and is left to clean up.
+
+        If it keeps working instead, a caller has ignored the error, and it becomes stoppable again.
+        """
+        with self._lock:
+            if self._noticed_cpu_s is None or not self._busy or self.was_decided:
+                return False
+            if not self._holds and self.cpu_s - self._noticed_cpu_s > _UNWIND_CPU_S:
+                self._state, self._noticed_cpu_s = _State.STOPPABLE, None
+                return False
+        with suppress(OperationalError):
+            watchdog.watch(self, time.monotonic() + _UNWIND_POLL_S)
+        return True
+
     def renew(self) -> None:
         """It has stopped, all that it did was undone, and it begins anew: it can be stopped as before."""
         with self._lock:
-            self._error, self._state = None, _State.STOPPABLE
+            self._error, self._state, self._noticed_cpu_s = None, _State.STOPPABLE, None
         if self._deadline is None:
             watchdog.forget(self)
         else:
@@ -177,7 +203,7 @@ class Running:
     def check(self) -> None:
         """Raise QueryCanceledError if it must stop and has not noticed yet."""
         if self._error is not None and self._state is _State.STOPPABLE:
-            self._become(_State.OVER)
+            self.notice()
             raise self._error
 
     def decide(self) -> None:
@@ -196,6 +222,7 @@ class Running:
     def hold(self) -> _State:
         """Do not interrupt it for now. Returns what `release` wants to know."""
         with self._lock:
+            self._holds += 1
             before = self._state
             if before is _State.STOPPABLE:
                 self._state = _State.DECIDED
@@ -203,7 +230,11 @@ class Running:
 
     def release(self, before: _State) -> None:
         """It may be interrupted as it could before `hold`."""
-        self._become(before)
+        with self._lock:
+            self._holds -= 1
+            self._state = before
+            if self._noticed_cpu_s is not None:
+                self._noticed_cpu_s = self.cpu_s  # That was cleaning up.
 
     @contextmanager
     def woken_by_stop(self, wake: Callable[[], None]) -> Iterator[None]:
@@ -220,8 +251,11 @@ class Running:
                 self._waited_s += time.monotonic() - begun_at
 
     def notice(self) -> None:
-        """DuckDB was interrupted for it."""
-        self._become(_State.OVER)
+        """It has learned that it must stop, by `check` or because DuckDB was interrupted."""
+        with self._lock:
+            if self._state is _State.STOPPABLE:
+                self._noticed_cpu_s = self.cpu_s
+            self._state = _State.OVER
 
     def _become(self, state: _State) -> None:
         with self._lock:

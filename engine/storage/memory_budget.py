@@ -275,7 +275,10 @@ class MemoryBudget:
         if fits and not reservations and self._raised_bytes != base + reserve:
             self._set(base + reserve)
         elif reservations and not fits:
-            self._raise_to(usage.working_bytes + reserve)
+            # Queries that are slow to stop must not drive the limit up for good.
+            most_bytes = base + 2 * max(reserve, LONG_RESERVE_BYTES) if self._is_under_pressure else math.inf
+            surplus_bytes = int(max(0, usage.query_bytes - most_bytes))
+            self._raise_to(usage.working_bytes - surplus_bytes + reserve)
             if is_excess and not is_relieved:
                 self._warn(limit, "a commit, checkpoint or WAL replay needs more")
 

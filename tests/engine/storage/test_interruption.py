@@ -201,3 +201,21 @@ def test_its_end_is_told_once_with_the_time_that_was_worked_on_it() -> None:
     running.end()
     ((worked_s, waited_s),) = told
     assert 0.01 <= waited_s <= worked_s <= most_s
+
+
+def test_a_statement_that_ignores_its_cancel_and_keeps_working_is_stopped_again(monkeypatch) -> None:
+    monkeypatch.setattr(interruption, "_UNWIND_CPU_S", 0.01)
+    running = Running(lambda: None)
+    running.enter()
+    try:
+        running.cancel()
+        with pytest.raises(QueryCanceledError):
+            running.check()
+        running.check()  # It may clean up now.
+        ends_s = time.monotonic() + 60
+        with pytest.raises(QueryCanceledError):  # noqa: PT012
+            while time.monotonic() < ends_s:
+                running.check()
+    finally:
+        running.leave()
+        running.end()
