@@ -212,8 +212,20 @@ class GroupSessions:
     def begin(self, group: str, modes: str) -> None:
         """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
         if group not in self._begun:
-            self.execute(group, f"BEGIN {modes}", is_harmless=True).close()
-            self._begun.add(group)
+            self._begin_by(group, f"BEGIN {modes}")
+
+    def _begin_by(self, group: str, sql: str) -> Sequence[Sequence[object]]:
+        """Run a statement that begins a transaction there, and return its rows. Raises errors.Error."""
+        try:
+            rows = self.execute(group, sql, is_harmless=True).fetchall()
+        except BaseException:
+            # It may have failed or been cancelled after it had begun one, which later statements would run in.
+            session = self._sessions.get(group)
+            if session is not None and session.in_transaction:
+                session.close()
+            raise
+        self._begun.add(group)
+        return rows
 
     def note_write(self, group: str) -> None:
         """The running statement has written rows in a group."""
@@ -382,11 +394,7 @@ class GroupSessions:
         """
         self.roll_back([group])
         sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
-        held = self.execute(
-            group, marked(sql, PLANNED) if self._is_lent else sql, is_harmless=True
-        ).fetchall()
-        self._begun.add(group)
-        return [str(row[0]) for row in held]
+        return [str(row[0]) for row in self._begin_by(group, marked(sql, PLANNED) if self._is_lent else sql)]
 
     def let_go(self, group: str) -> bool:
         """Let commits there go on. Whether none has begun since `hold`. Raises errors.Error."""

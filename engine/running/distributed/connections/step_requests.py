@@ -14,7 +14,7 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, TypeVar
 
-from ....errors import Error, IntegrityError, OperationalError
+from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError
 from ....groups.steps import (
     Answered,
     Ask,
@@ -98,8 +98,10 @@ def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bo
             except Error as error:
                 if error.sqlstate == "42704":  # Somebody else has ended it.
                     return False
-                if error.sqlstate != "55006" or time.monotonic() > ends_s:
+                if error.sqlstate != "55006":
                     raise
+                if time.monotonic() > ends_s:
+                    raise LockTimeoutError(error.message, hint=error.hint) from None
                 interruption.check()
                 time.sleep(_AGAIN_S)  # Somebody else is about to.
             else:

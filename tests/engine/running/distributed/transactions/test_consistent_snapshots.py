@@ -10,11 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, SerializationError
+from duckraft.engine.errors import Error, OperationalError, SerializationError
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
 from tests.engine.running.distributed.bank import add, once_let_go, transfer
-from tests.engine.running.distributed.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess, _Session
 
 pytestmark = pytest.mark.slow
 
@@ -51,6 +51,37 @@ def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
     monkeypatch.setattr(CommitHolds, "hold", second_fails)
     assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
     assert next(calls) == 2 + len(GROUPS)
+
+
+@pytest.mark.parametrize(
+    ("fails", "is_explicit", "statement"),
+    [
+        ("HOLD COMMITS", False, "SELECT sum(balance) FROM accounts"),
+        ("BEGIN", True, "UPDATE accounts SET balance = 0 WHERE id = 1"),
+    ],
+)
+def test_a_statement_that_is_cancelled_as_a_group_begins_leaves_no_transaction_there(
+    home, monkeypatch, fails, is_explicit, statement
+):
+    execute, waiting = _Session.execute, [OperationalError("canceling statement", sqlstate="57014")]
+
+    def cancelled_late(session, sql, *arguments, **options):
+        result = execute(session, sql, *arguments, **options)
+        if fails in sql and waiting:
+            raise waiting.pop()
+        return result
+
+    monkeypatch.setattr(_Session, "execute", cancelled_late)
+    session = home.session()
+    if is_explicit:
+        session.execute("BEGIN")
+    with pytest.raises(OperationalError, match="canceling statement"):
+        session.execute(statement).fetchall()
+    if is_explicit:
+        session.execute("ROLLBACK")
+    session.execute("UPDATE accounts SET balance = balance + 1 WHERE id = 1")
+    for reader in (session, home.session()):
+        assert reader.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + 1,)]
 
 
 def test_nobody_sees_half_of_a_transaction(home: Database) -> None:
