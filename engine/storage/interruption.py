@@ -209,8 +209,12 @@ class Running:
     def decide(self) -> None:
         """From now on it can only succeed, or fail by itself. Raises QueryCanceledError if it must stop."""
         self.check()
+        self.note_commit()
+
+    def note_commit(self, *, is_stoppable: bool = False) -> None:
+        """As `decide`, for a step that was taken already: a cancel that it has not noticed comes too late."""
         self.was_decided = True
-        if self._state is _State.STOPPABLE:
+        if self._state is _State.STOPPABLE and not is_stoppable:
             self._become(_State.DECIDED)
 
     def go_on(self) -> None:
@@ -307,11 +311,14 @@ def decide() -> None:
         running.decide()
 
 
-def note_commit() -> None:
-    """Record that another process has committed for the statement that this thread runs: it must not run again."""
+def note_commit(*, is_stoppable: bool = False) -> None:
+    """Record that another process has committed for this thread's statement: it is not stopped or run again.
+
+    is_stoppable: a cancel still stops it, because it is still running there.
+    """
     running = _current.get()
     if running is not None:
-        running.was_decided = True
+        running.note_commit(is_stoppable=is_stoppable)
 
 
 def renew() -> None:

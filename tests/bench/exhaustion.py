@@ -130,8 +130,9 @@ def _check_afterwards(cluster, load):
                 number for (number,) in connection.execute(f"SELECT DISTINCT id // {BATCH_ROWS} FROM event")
             }
         if found - load.unknown != load.batches:
+            lost, failed = sorted(load.batches - found), sorted(found - load.unknown - load.batches)
             load.wrong.append(
-                f"{one.name} differs from the acknowledged batches in {sorted((found - load.unknown) ^ load.batches)}"
+                f"{one.name} lacks the acknowledged batches {lost}, and has the failed {failed}"
             )
 
 

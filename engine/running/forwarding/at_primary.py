@@ -119,7 +119,7 @@ class AtPrimary:
         run = partial(session.execute, sql, parameters, arrow=wants)
         result = self._judging(run, is_harmless=is_harmless)
         if self.transaction is None and not is_harmless:
-            interruption.note_commit()
+            interruption.note_commit(is_stoppable=result.streaming)
         context.notices.extend(session.take_notices())
         if not result.streaming:
             context.connections.on_interrupt.discard(self.stop)

@@ -36,8 +36,6 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     changed = sessions.changed | ({HOME} if takes_part(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
     _warn_of(context, carry_out(steps, partial(_ask, context, sessions)))
-    if changed:
-        interruption.note_commit()
 
 
 def prepare_groups(context: Context, sessions: GroupSessions, transaction: Transaction, name: str) -> None:
@@ -51,6 +49,7 @@ def prepare_groups(context: Context, sessions: GroupSessions, transaction: Trans
 
 def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
     """COMMIT PREPARED or ROLLBACK PREPARED, by the internal name. Raises errors.Error."""
+    interruption.decide()
     is_committed, left = carry_out(end_prepared(name, commits=commits), partial(ask, sessions))
     if is_committed != commits:
         raise ProgrammingError(
@@ -67,6 +66,8 @@ def _before_end(context: Context, sessions: GroupSessions, transaction: Transact
         context.gateway.sequences.settle()  # Before the values are out.
     if transaction.isolation is not Isolation.SERIALIZABLE:
         sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
+    if sessions.changed or takes_part(context):
+        interruption.decide()  # A cancel from here on would report a committed transaction as failed.
 
 
 def _warn_of(context: Context, left: Sequence[str]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -82,6 +83,32 @@ def test_a_statement_that_is_cancelled_as_a_group_begins_leaves_no_transaction_t
     session.execute("UPDATE accounts SET balance = balance + 1 WHERE id = 1")
     for reader in (session, home.session()):
         assert reader.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + 1,)]
+
+
+@pytest.mark.parametrize(
+    ("after", "statement", "added"),
+    [
+        ("COMMIT", "UPDATE accounts SET balance = balance + 1", ACCOUNTS),
+        ("COMMIT PREPARED", "UPDATE accounts SET balance = balance + 1", ACCOUNTS),
+        ("COMMIT", "INSERT INTO accounts SELECT 100 + range, 1 FROM range(1000)", 1000),
+        ("UPDATE", "UPDATE accounts SET balance = balance + 1 WHERE id = 1", 1),
+    ],
+)
+def test_a_cancel_after_a_group_has_committed_does_not_fail_the_write(
+    home, monkeypatch, after, statement, added
+):
+    execute, session, cancels = _Session.execute, home.session(), []
+
+    def cancelling(there, sql, *arguments, **options):
+        result = execute(there, sql, *arguments, **options)
+        if re.search(rf"\b{after}\b", sql) and not cancels:
+            cancels.append(session.cancel())
+        return result
+
+    monkeypatch.setattr(_Session, "execute", cancelling)
+    session.execute(statement)
+    assert cancels
+    assert session.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + added,)]
 
 
 def test_nobody_sees_half_of_a_transaction(home: Database) -> None:
