@@ -20,7 +20,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from itertools import pairwise
 from typing import Any, TypeVar
 
@@ -57,6 +57,7 @@ _SAMPLES = 200
 _ENTRY_BYTES = 16
 """About what an index needs for each row: 9 bytes for consecutive integers, and 46 for random UUIDs."""
 _LARGE_INDEX_SHARE = 16
+_DELETE_INDEX_SHARE = 4
 
 _CACHE_TAGS = frozenset({"BASE_TABLE", "EXTERNAL_FILE_CACHE", "METADATA", "OBJECT_CACHE", "OVERFLOW_STRINGS"})
 _DATA_TAGS = frozenset({"ART_INDEX", "IN_MEMORY_TABLE", "TRANSACTION"})
@@ -147,6 +148,12 @@ class MemoryBudget:
                     watchdog.forget(self)
                     if self._raised_bytes is not None:
                         self.adjust(_POLL_S)
+
+    def reserve_for_delete(self) -> AbstractContextManager[None]:
+        """Keep memory free if indexes are large: DuckDB also indexes the keys that a transaction deletes."""
+        limit = self._limit and self._limit[0]
+        is_large = limit and self._samples[-1].index_bytes > limit // _DELETE_INDEX_SHARE
+        return self.reserve(is_long=True) if is_large else nullcontext()
 
     def insist(self, work: Callable[[], _T]) -> _T:
         """Run repeatable work in a reserve that grows whenever it runs out of memory. Raises errors.Error."""

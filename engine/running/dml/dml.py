@@ -78,7 +78,11 @@ def run(
         case StatementKind.COPY_FROM:
             return run_copy(gateway, connections, sql, parameters)
         case StatementKind.TRUNCATE:
-            return _truncate(gateway, connections, sql)
+            with gateway.transactions.memory.reserve_for_delete():
+                return _truncate(gateway, connections, sql)
+        case StatementKind.DELETE:
+            with gateway.transactions.memory.reserve_for_delete():
+                return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
         case _:
             return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
 

@@ -89,6 +89,11 @@ def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usa
             assert error_of(lambda: session.execute(load.format("t"))).sqlstate == "53200"
         session.execute(load.format("heap"))
         assert rows(session, "SELECT count(*), count(id) FROM t") == [(loads * 50_000,) * 2]
+        for emptying in ("TRUNCATE t", "DELETE FROM t"):  # A group gets the second for a distributed table.
+            session.execute("BEGIN")
+            session.execute(emptying)
+            assert rows(session, "SELECT count(*) FROM t") == [(0,)]
+            session.execute("ROLLBACK")
     with Database.open(tmp_path, threads=1, memory_limit="24MB") as database:
         session = database.session()
         assert rows(session, "SELECT count(*) FROM t") == [(loads * 50_000,)]
