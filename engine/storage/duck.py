@@ -247,9 +247,8 @@ def clean_up(connection: Connection, sql: str) -> None:
             except errors.OperationalError as error:
                 if error.sqlstate != OUT_OF_MEMORY or sql == "COMMIT":  # That has ended its transaction.
                     raise
-                time.sleep(
-                    _CLEAN_UP_PAUSE_S
-                )  # It needs a few kB, and whoever has filled the pool fails next.
+                # The statement needs a few kB, and the query that has filled the pool is about to fail.
+                time.sleep(_CLEAN_UP_PAUSE_S)
             else:
                 return
         execute(connection, sql)

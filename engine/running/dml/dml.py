@@ -82,7 +82,7 @@ def run(
                 return _truncate(gateway, connections, sql)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
-                return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
+                return _change(gateway, connections, sql, parameters, "DELETE", old_rows)
         case _:
             return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
 

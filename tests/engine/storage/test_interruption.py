@@ -203,6 +203,12 @@ def test_its_end_is_told_once_with_the_time_that_was_worked_on_it() -> None:
     assert 0.01 <= waited_s <= worked_s <= most_s
 
 
+def keep_working(running):
+    ends_s = time.monotonic() + 60
+    while time.monotonic() < ends_s:
+        running.check()
+
+
 def test_a_statement_that_ignores_its_cancel_and_keeps_working_is_stopped_again(monkeypatch) -> None:
     monkeypatch.setattr(interruption, "_UNWIND_CPU_S", 0.01)
     running = Running(lambda: None)
@@ -212,10 +218,8 @@ def test_a_statement_that_ignores_its_cancel_and_keeps_working_is_stopped_again(
         with pytest.raises(QueryCanceledError):
             running.check()
         running.check()  # It may clean up now.
-        ends_s = time.monotonic() + 60
-        with pytest.raises(QueryCanceledError):  # noqa: PT012
-            while time.monotonic() < ends_s:
-                running.check()
+        with pytest.raises(QueryCanceledError):
+            keep_working(running)
     finally:
         running.leave()
         running.end()
