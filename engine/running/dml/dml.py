@@ -78,7 +78,7 @@ def run(
         case StatementKind.COPY_FROM:
             return run_copy(gateway, connections, sql, parameters)
         case StatementKind.TRUNCATE:
-            with gateway.transactions.memory.reserve_for_delete():
+            with gateway.transactions.memory.reserve(is_long=True):  # It loads indexes that are on disk, too.
                 return _truncate(gateway, connections, sql)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
