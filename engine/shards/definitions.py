@@ -258,7 +258,7 @@ def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
     return any(
         duck.rows(
             connection,
-            f"SELECT system.main.count_star() < ({stored}) FROM {shard_table(table, number)}",
+            f"SELECT count(*) < ({stored}) FROM {shard_table(table, number)}",
             _place(table, number),
         )[0][0]
         for number in range(len(table.placements))
