@@ -42,6 +42,8 @@ def translated(sql: str) -> str:
     kind = StatementKind.SHOW_CATALOG if is_databases else classify(sql).kind
     if kind is StatementKind.SHOW_CATALOG:
         _check_tail(lexemes[2:])
+    elif words[:2] == ["CHECK", "TABLE"]:  # Its result quotes values of rows.
+        raise _refusal(1)
     elif kind is StatementKind.ADMIN:
         _check_none(lexemes[1:])
     elif kind not in _TAKEN and not _is_setting(words) and not _is_resource(kind, words):

@@ -33,6 +33,7 @@ from .commands import (
     show,
     standby,
     subscriptions,
+    tables,
 )
 
 _HELP_COLUMNS = tuple(
@@ -77,6 +78,7 @@ COMMANDS: tuple[Command, ...] = (
     ),
     *show.COMMANDS,
     *shards.COMMANDS,
+    *tables.COMMANDS,
     *resharding.COMMANDS,
     *monitoring.COMMANDS,
     *kill.COMMANDS,

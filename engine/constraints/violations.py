@@ -47,8 +47,13 @@ def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
 
 
 def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
-    """Returns PostgreSQL's DETAIL for a duplicate key, which ORMs parse. parts: column names, or `(expression)`."""
-    shown = (
+    """Returns PostgreSQL's DETAIL for a duplicate key, which ORMs parse. parts: as in `listed_parts`."""
+    return f"Key ({listed_parts(parts)})=({', '.join(values)}) already exists."
+
+
+def listed_parts(parts: Sequence[str]) -> str:
+    """Returns the parts of a key as PostgreSQL lists them. parts: column names, or `(expression)`."""
+    return ", ".join(
         part[1:-1]
         if part[0] + part[-1] == "()"
         else part
@@ -56,7 +61,6 @@ def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
         else quote_identifier(part)
         for part in parts
     )
-    return f"Key ({', '.join(shown)})=({', '.join(values)}) already exists."
 
 
 def _detail(key: Constraint, message: str) -> str | None:

@@ -67,6 +67,8 @@ def head_of(lexemes: list[Lexeme]) -> Head:
         at = next((at for at, word in enumerate(words) if word in ("OF", "FROM")), len(words))
         at += words[at + 1 : at + 2] == ["TABLE"]
         return Head(len(words), _listed(lexemes, at + 1, Sort.RELATION)[0])
+    if words[:2] == ["CHECK", "TABLE"]:
+        return Head(len(words), _listed(lexemes, 2, Sort.RELATION)[0])
     if words[:2] == ["RESTORE", "TABLE"] or words[:3] == ["SHOW", "COMMITS", "OF"]:
         # The table may be gone, so it is meant in the schema where it would be made.
         named = _listed(lexemes, 2 + (first == "SHOW"), Sort.RELATION)[0]

@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from ..catalog.model import Catalog, Table
+from ..catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
 from ..lazy import dataclass
-from ..sql.constraints import indexed_columns
+from ..sql.constraints import index_clause, indexed_columns
+from ..sql.lexer import significant
 from ..storage import duck, shard
 from ..transactions.writer import ShardWriter
 from ..types import quote_string
@@ -182,6 +183,13 @@ def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> li
     return [Index(*row) for row in found]
 
 
+def unique_indexes(connection: duck.Connection, table: Table) -> list[UniqueKey]:
+    """Return the keys of the unique indexes that DuckDB enforces on a table."""
+    indexes = [index for index in indexes_of(connection, table) if index.is_unique]
+    clauses = {index.name: index_clause(index.sql, significant(index.sql)) for index in indexes}
+    return [UniqueKey(name, KeyKind.INDEX, one.columns, one.parts) for name, one in clauses.items() if one]
+
+
 def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
     """(schema, table, text) of each index with that of its table."""
     return duck.rows(
@@ -250,6 +258,21 @@ def children_of(connection: duck.Connection, table: Table) -> list[str]:
         _place(table),
     )
     return [name for (name,) in found]
+
+
+def native_foreign_keys(connection: duck.Connection, table: Table) -> list[ForeignKey]:
+    """Return the foreign keys of a table that DuckDB enforces, as it does for tables of early versions."""
+    parents = duck.rows(
+        connection,
+        "SELECT referenced_table, referenced_column_names FROM system.main.duckdb_constraints()"
+        f" WHERE constraint_type = 'FOREIGN KEY' AND {OF_TABLE} ORDER BY constraint_index ASC",
+        _place(table),
+    )
+    keys = [one for one in constraints_of(connection, table) if one.kind == "FOREIGN KEY"]
+    return [
+        ForeignKey(key.name, key.columns, (table.schema, parent), tuple(columns))
+        for key, (parent, columns) in zip(keys, parents, strict=False)
+    ]
 
 
 def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:

@@ -59,6 +59,7 @@ def test_its_databases_are_ours(session: Session, statement: str) -> None:
         "SHOW TABLES ORDER BY 1 EXCEPT FROM t",
         "SHOW DATABASES WHERE EXISTS (VALUES (1))",
         "SHOW SHARD OF t FOR VALUES ((SELECT a FROM t))",
+        "CHECK TABLE t",
         "LOCK TABLE t",
         "PREPARE q AS SELECT 1",
         "EXPLAIN SELECT 1",

@@ -11,7 +11,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....catalog.model import KeyKind, Table, UniqueKey
+from ....catalog.model import Table, UniqueKey
 from ....constraints.finder import numbered
 from ....constraints.kept import KeptKeys, Key, key_of, unique_of
 from ....errors import ProgrammingError
@@ -20,7 +20,7 @@ from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....participants.interface import Participant
 from ....shards.binding import view_name
-from ....shards.definitions import constraint_called, indexes_of, unique_keys
+from ....shards.definitions import constraint_called, unique_indexes, unique_keys
 from ....shards.elsewhere import empty_table
 from ....shards.names import user_table
 from ....sql.change import without_schema
@@ -160,12 +160,10 @@ def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
 def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
     """Returns the unique index on expressions that DuckDB keeps for a target. Raises ProgrammingError."""
     with gateway.asking(about_rows=False) as connection:
-        indexes = [index for index in indexes_of(connection, table) if index.is_unique]
-    for index in indexes:
-        if (clause := index_clause(index.sql, significant(index.sql))) is not None:
-            key = UniqueKey(index.name, KeyKind.INDEX, clause.columns, clause.parts)
-            if _is_meant(table, key, target):
-                return unique_of(gateway, table, key).key
+        keys = unique_indexes(connection, table)
+    for key in keys:
+        if _is_meant(table, key, target):
+            return unique_of(gateway, table, key).key
     raise ProgrammingError(
         "there is no unique or exclusion constraint matching the ON CONFLICT specification",
         sqlstate="42P10",
