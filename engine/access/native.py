@@ -5,28 +5,35 @@ Leaves to others: which of them are harmless (`access/builtin.py`).
 
 from __future__ import annotations
 
+from contextlib import closing
+from functools import cache
+
+from ..lazy import dataclass
 from ..storage import duck
 
-_NATIVE_RELATIONS = "SELECT lower(view_name) FROM system.main.duckdb_views() WHERE internal"
-_NATIVE_SCALARS = (
-    "SELECT DISTINCT lower(function_name) FROM system.main.duckdb_functions()"
-    " WHERE function_type IN ('scalar', 'aggregate', 'macro', 'window')"
-)
-_NATIVE_TABLES = (
-    "SELECT DISTINCT lower(function_name) FROM system.main.duckdb_functions()"
-    " WHERE function_type IN ('table', 'table_macro', 'pragma')"
-)
+_RELATIONS = "SELECT lower(view_name) FROM system.main.duckdb_views() WHERE internal"
+_FUNCTIONS = "SELECT DISTINCT lower(function_name), function_type FROM system.main.duckdb_functions()"
+_SCALAR_TYPES = frozenset({"scalar", "aggregate", "macro", "window"})
+_TABLE_TYPES = frozenset({"table", "table_macro", "pragma"})
 
 
+@dataclass(frozen=True, slots=True)
 class Native:
-    """What DuckDB has by itself, before anything was loaded or made."""
+    """The folded names of the views, scalar functions and table functions of a new DuckDB instance."""
 
-    def __init__(self) -> None:
-        connection = duck.open_instance(1, None)
-        try:
-            self.relations = frozenset(name for (name,) in duck.rows(connection, _NATIVE_RELATIONS))
-            # DuckDB's list has unnest among the functions of a FROM only; `x = ANY (list)` is a call of it as well.
-            self.scalars = frozenset(name for (name,) in duck.rows(connection, _NATIVE_SCALARS)) | {"unnest"}
-            self.tables = frozenset(name for (name,) in duck.rows(connection, _NATIVE_TABLES))
-        finally:
-            connection.close()
+    relations: frozenset[str]
+    scalars: frozenset[str]
+    tables: frozenset[str]
+
+
+@cache
+def native_names() -> Native:
+    """Return the names, which are read once for all databases of the process. Raises errors.Error."""
+    with closing(duck.open_instance(1, None)) as connection:
+        relations, functions = duck.rows(connection, _RELATIONS), duck.rows(connection, _FUNCTIONS)
+    return Native(
+        frozenset(name for (name,) in relations),
+        # DuckDB's list has unnest among the functions of a FROM only; `x = ANY (list)` is a call of it as well.
+        frozenset(name for name, kind in functions if kind in _SCALAR_TYPES) | {"unnest"},
+        frozenset(name for name, kind in functions if kind in _TABLE_TYPES),
+    )

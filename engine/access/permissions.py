@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import OrderedDict
 from threading import Lock
 
-from .native import Native
-
 _REMEMBERED = 10_000
 _LONGEST_SHAPE = 20_000
 
@@ -17,15 +15,6 @@ class Permissions:
     def __init__(self) -> None:
         self._known: OrderedDict[tuple[str, str], int] = OrderedDict()
         self._lock = Lock()
-        self._native: Native | None = None
-
-    @property
-    def native(self) -> Native:
-        """What DuckDB has by itself."""
-        with self._lock:
-            if self._native is None:
-                self._native = Native()
-            return self._native
 
     def knows(self, user: str, shape: str, version: int) -> bool:
         """Whether a user may run statements of a shape at this version of the catalog."""

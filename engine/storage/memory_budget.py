@@ -15,6 +15,7 @@ The budget makes a lack of memory unlikely, not impossible: `transactions/superv
 from __future__ import annotations
 
 import math
+import os
 import threading
 import time
 import weakref
@@ -231,7 +232,15 @@ class MemoryBudget:
                     self._is_watched = False
                     return
             # Commits wait for the lock while DuckDB spills, so they get as much time again.
-            time.sleep(min(max(_POLL_S, time.monotonic() - began_s), _FRESH_S))
+            time.sleep(min(max(_POLL_S, time.monotonic() - began_s, self._headroom_s()), _FRESH_S))
+
+    def _headroom_s(self) -> float:
+        """Return how long queries on all cores would take to fill the memory that no reserve needs."""
+        limit = (self._limit and self._limit[0]) or 0
+        reserve = max(LONG_RESERVE_BYTES, limit // _RESERVE_SHARE)
+        return (limit - reserve - self._samples[-1].working_bytes) / (
+            _GROWTH_BYTES_PER_S * (os.cpu_count() or 1)
+        )
 
     def _adjust(self, age_s: float, *, may_spill: bool = False) -> bool:
         """Set DuckDB's limit for the present reservations. Returns False if this has to be repeated soon."""

@@ -5,6 +5,7 @@ Leaves to others: what the groups do about it (`running/distributed`).
 
 from __future__ import annotations
 
+from ...access.native import native_names
 from ...catalog.model import Catalog, GroupedTable, Stray, Table
 from ...errors import OperationalError
 from ...gateway.gateway import Gateway
@@ -28,7 +29,7 @@ def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
     if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
         return False
     name = (name_of_target(statement.text) or ("",))[-1].lower()
-    return gateway.has_macro(name) and name in gateway.permissions.native.scalars
+    return gateway.has_macro(name) and name in native_names().scalars
 
 
 def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 from dataclasses import replace
 
+from ...access.native import native_names
 from ...catalog import capture
 from ...catalog.model import Definition, Sequence
 from ...catalog.triggers import triggers_of
@@ -122,7 +123,7 @@ def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
     if statement.kind is StatementKind.DROP:
         return DdlScope()
     if not is_type:
-        native = gateway.permissions.native
+        native = native_names()
         if gateway.has_foreign_functions or key[1] in native.scalars or key[1] in native.tables:
             return _GLOBAL
     # An index may still name an earlier one of this name.

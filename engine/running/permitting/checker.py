@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ...access.native import native_names
 from ...access.principal import Principal
 from ...access.rights import Right
 from ...sql.lexer import Kind, Lexeme, significant
@@ -46,7 +47,7 @@ class Checker:
         self.judge = Judge(
             context.gateway,
             connection,
-            context.gateway.permissions.native,
+            native_names(),
             principal,
             lambda name: (
                 Right.BACKUP

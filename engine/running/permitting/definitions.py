@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from ...access.native import native_names
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
 from ...errors import Error, NotSupportedError, ProgrammingError
@@ -115,7 +116,7 @@ def create_definition(checker: Checker, statement: Statement) -> None:
 
 def _check_hides_none(checker: Checker, name: Name) -> None:
     """Refuse a macro that would run in everybody's statements, in the place of a function of DuckDB's."""
-    native = checker.context.gateway.permissions.native
+    native = native_names()
     target = checker.judge.target("MACRO", name)
     if target is not None and target[1] == "main" and target[2] in native.scalars | native.tables:
         raise denied(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...access.native import native_names
 from ...access.principal import RolePrincipal
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
@@ -68,9 +69,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     if gateway.permissions.knows(principal.identity, text, catalog.version):
         return
     with gateway.asking(about_rows=False) as connection:
-        judge = Judge(
-            gateway, connection, gateway.permissions.native, principal, lambda _: Right.MONITOR, lends=True
-        )
+        judge = Judge(gateway, connection, native_names(), principal, lambda _: Right.MONITOR, lends=True)
         try:
             judge.check_relation(trigger.table[1:], TableRight.SELECT)
             judge.check(_uses(connection, trigger.parts))

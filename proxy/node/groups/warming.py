@@ -6,6 +6,7 @@ group keeps is touched.
 
 from __future__ import annotations
 
+from duckraft.engine.access.native import native_names
 from duckraft.engine.database import Database
 from duckraft.engine.storage import duck
 
@@ -21,7 +22,7 @@ def warm_up(database: Database, *, allows_files: bool) -> None:
     """database: the group's. allows_files: whether its server will let SQL use files. Raises errors.Error."""
     if not allows_files:
         database.gateway.access.keep_files_out()
-    _ = database.gateway.permissions.native
+    native_names()
     with database.gateway.asking(about_rows=False) as connection:
         # Binds DuckDB's own views.
         duck.rows(connection, "SELECT count(*) FROM system.main.duckdb_columns()")

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from ....access.native import native_names
 from ....catalog.model import Catalog, Definition, GroupedChange, GroupedTable
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....shards.elsewhere import index_names
@@ -53,7 +54,7 @@ def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
         is_gone = all(
             one.key != ("MACRO", schema.lower(), name.lower()) for one in gateway.catalog.definitions
         )
-        if is_gone and name.lower() in gateway.permissions.native.scalars:
+        if is_gone and name.lower() in native_names().scalars:
             sessions.execute(group, macro_change(schema, name).sql).close()
 
 
@@ -97,7 +98,7 @@ def update_macro(
     groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
     is_called = any(other.table.key == one.table.key for other in tables_calling(gateway.catalog, name))
     for group in groups:
-        if name in gateway.permissions.native.scalars:
+        if name in native_names().scalars:
             _drop_stale(gateway, sessions, group)  # Without a copy, even DROP IF EXISTS fails for this name.
         elif all(macro.key[1:] != (schema, name) for macro in macros):
             sessions.execute(group, change.sql).close()
