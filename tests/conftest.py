@@ -14,6 +14,9 @@ pytest_plugins = ["tests.configurations.plugin", "tests.tiers", "tests.workers"]
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # Importing NumPy would start threads that spin for a while, in each of these processes.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+# DuckDB's parser and binder make thousands of small allocations, of which glibc caches seven for each size and thread.
+# A larger cache saves about a fifth of a small statement's time. It applies to workers and to what they start.
+os.environ.setdefault("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000")
 
 # Other workers compete for the processors, so the time one example takes says nothing. Failures print how to replay.
 settings.register_profile("duckraft", deadline=None, print_blob=True)

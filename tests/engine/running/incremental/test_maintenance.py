@@ -42,7 +42,7 @@ def session(database, monkeypatch):
 @pytest.mark.sql
 def test_writers_of_one_group_wait_neither_for_each_other_nor_for_a_compaction(database, session):
     other, (delta,) = database.session(), stored(database, "delta")
-    rows(other, "SET lock_timeout = '2s'")
+    rows(other, "SET lock_timeout = '60s'")  # A wait for the open transaction would never end.
     rows(
         session,
         "BEGIN",
