@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -21,6 +23,8 @@ from duckraft.engine.lazy import dataclass
 _LOOK_S = 0.02
 _STATE, _STARTED = 0, 19
 """Fields of /proc/PID/stat, counted behind the name of the program, which may have blanks and parentheses in it."""
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+"""Numbers of Linux's system calls. A Python that was built for older kernels, as conda's is, lacks their wrappers."""
 
 
 class ProcessState(Enum):
@@ -63,13 +67,13 @@ class Process:
         """Send a signal. False if the process has ended."""
         try:
             # What is looked at now keeps its id until the descriptor is closed.
-            descriptor = os.pidfd_open(self.id)
+            descriptor = _system_call(_PIDFD_OPEN, self.id, 0)
         except ProcessLookupError:
             return False
         try:
             if self.state is ProcessState.STOPPED:
                 return False
-            signal.pidfd_send_signal(descriptor, number)
+            _system_call(_PIDFD_SEND_SIGNAL, descriptor, number, 0, 0)
         except ProcessLookupError:
             return False
         finally:
@@ -89,29 +93,33 @@ class Process:
 def start_process(command: list[str], output: Path, environment: Mapping[str, str] = os.environ) -> Process:
     """Start a program that lives on when this one ends, and writes what it says behind what `output` has."""
     check_system()
-    append = os.O_WRONLY | os.O_CREAT | os.O_APPEND
-    id_ = os.posix_spawn(
-        command[0],
-        command,
-        environment,
-        file_actions=[
-            (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
-            (os.POSIX_SPAWN_OPEN, 1, str(output), append, 0o600),
-            (os.POSIX_SPAWN_DUP2, 1, 2),
-        ],
-        setsid=True,
-    )
-    fields = _fields(id_)
-    return Process(id_, 0 if fields is None else int(fields[_STARTED]))
+    # Not by posix_spawn, which cannot begin a session in conda's Python.
+    with os.fdopen(os.open(output, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log:
+        child = subprocess.Popen(
+            command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True
+        )
+    child.returncode = 0  # The process outlives this object, which would otherwise warn that it still runs.
+    fields = _fields(child.pid)
+    return Process(child.pid, 0 if fields is None else int(fields[_STARTED]))
 
 
 def check_system() -> None:
     """Raise NotSupportedError where processes cannot be known again."""
-    if not hasattr(os, "pidfd_open") or not Path("/proc/self/stat").exists():
+    if sys.platform != "linux" or not Path("/proc/self/stat").exists():
         raise NotSupportedError(
-            "`duckraft cluster` requires Linux, and a Python that has os.pidfd_open",
+            "`duckraft cluster` requires Linux",
             hint="Run `duckraft start` for each node in a separate terminal.",
         )
+
+
+def _system_call(number: int, *arguments: int) -> int:
+    """Return the result of a system call. Raises OSError."""
+    import ctypes  # Late: few commands send signals.
+
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, (number, *arguments)))
+    if result < 0:
+        raise OSError(code := ctypes.get_errno(), os.strerror(code))
+    return result
 
 
 def _fields(id_: int) -> list[str] | None:
