@@ -295,6 +295,12 @@ class Result:
             self._failure = error
             self._end()
 
+    def complete(self, directory: Path) -> None:
+        """Run the statement to its end now. Rows beyond one batch wait in this directory. Raises errors.Error."""
+        if self.streaming and not self.keep(BATCH_ROWS):
+            self.move(directory)
+        self.check()
+
     def take(self, connection: duck.Connection) -> None:
         """The connection on which the rows wait is this result's own: it is closed when no more rows come."""
         before = self._on_close

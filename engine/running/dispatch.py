@@ -533,8 +533,11 @@ def _run_classified(
         statement.kind is StatementKind.CREATE_TABLE and statement.is_temporary
     )
     with context.connections.snapshots.one_moment() if copies else nullcontext():
+        whole = partial(changes.with_native_changes, context, reading, run)
         result = (
-            seeing_own(context, reading.text, run) if is_hidden or statement.kind in _OVER_VIEWS else run()
+            seeing_own(context, reading.text, whole)
+            if is_hidden or statement.kind in _OVER_VIEWS
+            else whole()
         )
         if copies:
             result.keep(_MANY)  # Names of files at most; the snapshot ends here.

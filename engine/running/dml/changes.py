@@ -82,6 +82,18 @@ def change_within(
     return run_within(context, statement, parameters, step, run)
 
 
+def with_native_changes(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+    """Run a statement whose WITH may change temporary or attached tables, which DuckDB does itself."""
+    sql = statement.text
+    found = changes_within(sql) if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
+    for one in found:
+        note_change(context, sql[one.start : one.end])
+    result = run()
+    if found:  # DuckDB would roll the changes back if the client closed the result before its last row.
+        result.complete(context.gateway.scratch.path)
+    return result
+
+
 def step(
     context: Context,
     statement: Statement,

@@ -18,7 +18,6 @@ from ...errors import Error, Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, at_position, check
 from ...lazy import dataclass
 from ...results.result import Result
-from ...results.row_source import BATCH_ROWS
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.parameters import check_parameters, parameters_in
@@ -76,10 +75,7 @@ def run_within(
             stack.enter_context(working(context.connections.transactions))
         rest = _Steps(context, step, stack).without_changes(text, parameters)
         result = run(Statement(rest), parameters_in(rest, parameters))
-        # An error in the last of its rows must undo the changes, too.
-        if result.streaming and not result.keep(BATCH_ROWS):
-            result.move(context.gateway.scratch.path)
-        result.check()
+        result.complete(context.gateway.scratch.path)  # An error in its last row must undo the changes, too.
         return result
 
 

@@ -161,3 +161,16 @@ def test_a_rollback_brings_back_what_was_dropped(session: Session) -> None:
     assert rows(session, "SELECT v FROM t WHERE k = 3") == [(3,)]
     session.execute("ROLLBACK")
     assert rows(session, "SELECT v FROM t WHERE k = 3") == [("mine",)]
+
+
+@pytest.mark.parametrize(("name", "count"), [("written", 3), ("written", 50_000), ("u", 3)])
+def test_a_write_in_a_with_clause_does_not_depend_on_its_rows_being_read(session, name, count):
+    session.execute(f"CREATE TEMP TABLE {name} (a BIGINT)")
+    sql = f"WITH added AS (INSERT INTO {name} FROM range({count}) RETURNING a) FROM added"
+    session.execute(sql).close()
+    assert len(rows(session, sql)) == count
+    session.execute("BEGIN")
+    session.execute(sql).close()
+    assert rows(session, f"SELECT count(*) FROM {name}") == [(3 * count,)]
+    session.execute("ROLLBACK")
+    assert rows(session, f"SELECT count(*) FROM {name}") == [(2 * count,)]
