@@ -16,6 +16,8 @@ from .tiers import QUICK, selected_tier
 
 _CLUSTERS = "tests/cluster/"
 _MOST_WORKERS = 8
+_YOUNG_OBJECTS = 10_000
+"""With Python's 700, collections take 6 % of the CPU time."""
 
 
 class _Scheduling(LoadFileScheduling):
@@ -45,3 +47,4 @@ def pytest_collection_finish() -> None:
     """Keep the garbage collector from walking all modules and collected tests again and again."""
     gc.collect()
     gc.freeze()
+    gc.set_threshold(_YOUNG_OBJECTS)

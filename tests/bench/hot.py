@@ -10,8 +10,9 @@ from __future__ import annotations
 import shutil
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import click
@@ -98,14 +99,13 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
     with KeyRange((urls * _CLIENTS)[:_CLIENTS], hot, _PAUSE_S) as clients:
         while clients.statements < _WARM and not clients.wrong:
             time.sleep(0.1)
-        warm = clients.statements
+        limit = _LoadLimit(cluster, clients, count, seconds)
         before = _loads(cluster, seconds)
-        limit = round(_BEYOND_EVEN * (clients.statements - warm) / seconds / count)
         clients.longest_write_s, began_s = 0.0, time.monotonic()  # The first ones have opened sessions.
-        first.ask(f"SET CLUSTER shard_load_limit = {max(1, limit)}")
-        wait_for(cluster, _TO_DO, [(True,)])
+        limit.follow()
+        wait_for(cluster, _TO_DO, [(True,)], limit.follow)
         first.ask("SET CLUSTER balancing = 'on'")
-        wait_for(cluster, _TO_DO, [(False,)])
+        wait_for(cluster, _TO_DO, [(False,)], partial(limit.follow, may_fall=False))
         wait_for(cluster, "SELECT state FROM duckraft.tasks WHERE state <> 'done'", [])
         took_s = time.monotonic() - began_s
         after = _loads(cluster, seconds)
@@ -120,7 +120,26 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
     )
 
 
-def wait_for(cluster: Cluster, sql: str, wanted: list[tuple[object, ...]]) -> None:
+class _LoadLimit:
+    """Keeps `shard_load_limit` a little above an even share of the load, which varies with the machine's other work."""
+
+    def __init__(self, cluster: Cluster, clients: KeyRange, groups: int, period_s: float) -> None:
+        self._cluster, self._clients, self._groups, self._period_s = cluster, clients, groups, period_s
+        self._limit, self._statements, self._counted_s = 1, clients.statements, time.monotonic()
+
+    def follow(self, *, may_fall: bool = True) -> None:
+        """Set it by the statements since the last time, once a period has passed. A move slows them down."""
+        statements, now_s = self._clients.statements, time.monotonic()
+        if now_s - self._counted_s >= self._period_s:
+            rate = (statements - self._statements) / (now_s - self._counted_s)
+            self._limit = max(round(_BEYOND_EVEN * rate / self._groups), 1 if may_fall else self._limit)
+            self._statements, self._counted_s = statements, now_s
+            self._cluster["n1"].ask(f"SET CLUSTER shard_load_limit = {self._limit}")
+
+
+def wait_for(
+    cluster: Cluster, sql: str, wanted: list[tuple[object, ...]], meanwhile: Callable[[], None] = lambda: None
+) -> None:
     """Until a query at the first node gives these rows. Raises TimeoutError."""
     ends_s = time.monotonic() + 3 * PATIENCE_S
     while (found := cluster["n1"].ask(sql)) != wanted:
@@ -128,6 +147,7 @@ def wait_for(cluster: Cluster, sql: str, wanted: list[tuple[object, ...]]) -> No
             told = [*cluster["n1"].ask(_EVENTS), *cluster["n1"].ask("SHOW ADVICE")]
             raise TimeoutError("\n".join([f"{sql} gives {found}", *map(str, told)]))
         time.sleep(1)
+        meanwhile()
 
 
 def _loads(cluster: Cluster, seconds: float) -> dict[str, Load]:

@@ -35,6 +35,7 @@ from duckraft.proxy.node.ports import free_ports
 from .children import children, name_of
 from .disks import SIZE, Disk
 from .links import CLIENT, Links
+from .zygote import ForkedNode, wait_until_stopped
 
 PATIENCE_S = 120.0
 """How long anything may take that must come, on a machine that has other things to do."""
@@ -126,9 +127,8 @@ class Node:
     def __init__(self, place: Place, program: Program, disk: Disk | None = None) -> None:
         self.place = place
         self.disk = disk
-        command = [sys.executable, "-m", "duckraft.shell", *program(place)]
-        self._command = command if disk is None else disk.inside(command)
-        self._process: subprocess.Popen[bytes] | None = None
+        self._arguments = list(program(place))
+        self._process: subprocess.Popen[bytes] | ForkedNode | None = None
         self.is_detached = False
         """Whether it has a session of its own, as a service does. Linux divides the processors among sessions."""
         self.environment: dict[str, str] = {}
@@ -157,12 +157,23 @@ class Node:
     def start(self) -> None:
         """Begin a life. It may take a while until the node answers."""
         assert self._process is None, f"{self.name} runs"
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **self.environment}
+        # Else each life of each process would begin by compiling all of the program.
+        environment.pop("PYTHONDONTWRITEBYTECODE", None)
+        if (
+            "PYTEST_CURRENT_TEST" in environment
+            and self.disk is None
+            and "PYTHONPATH" not in self.environment
+        ):
+            self.place.log.touch()
+            self._process = ForkedNode(
+                self._arguments, self.place.log, environment, is_detached=self.is_detached
+            )
+            return
+        command = [sys.executable, "-m", "duckraft.shell", *self._arguments]
         with self.place.log.open("ab") as log:
-            environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **self.environment}
-            # Else each life of each process would begin by compiling all of the program.
-            environment.pop("PYTHONDONTWRITEBYTECODE", None)
             self._process = subprocess.Popen(
-                self._command,
+                command if self.disk is None else self.disk.inside(command),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -183,7 +194,10 @@ class Node:
         """SIGSTOP. When it returns, no thread of the process runs, and those of its groups have the signal."""
         process = self._running()
         process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        if isinstance(process, ForkedNode):
+            process.wait_until_stopped()
+        else:
+            wait_until_stopped(process.pid)
         _signal(self.group_processes(), signal.SIGSTOP)
 
     def resume(self) -> None:
@@ -222,7 +236,7 @@ class Node:
         if self._process is not None and (code := self._process.poll()) is not None:
             raise AssertionError(f"{self.name} has ended with {code}: {_end_of(self.place.log)}")
 
-    def _running(self) -> subprocess.Popen[bytes]:
+    def _running(self) -> subprocess.Popen[bytes] | ForkedNode:
         assert self._process is not None, f"{self.name} does not run"
         return self._process
 

@@ -11,6 +11,9 @@ from .operations import DDL_STEPS, IN_SHARDS, operated, wait_for
 
 pytestmark = pytest.mark.slow
 
+_PAUSE_S = 0.6
+"""At the benchmark's pace, the clients saturate two slow cores, and the operations take several times as long."""
+
 
 @pytest.fixture(params=[3, 4], ids=["three nodes", "four nodes with groups"])
 def operator(request, tmp_path):
@@ -21,7 +24,7 @@ def operator(request, tmp_path):
 
 @pytest.mark.timed
 def test_no_client_gets_an_error(operator):
-    with Bank(operator.cluster) as bank:
+    with Bank(operator.cluster, _PAUSE_S) as bank:
         for turn in range(3):
             operator.fail_over(turn)
         operator.ask("ALTER TABLE transfer ADD COLUMN fee INT")
@@ -34,7 +37,7 @@ def test_no_client_gets_an_error(operator):
 
 
 def test_ddl_ends_everywhere_after_a_kill_at_any_step(operator):
-    with Bank(operator.cluster) as bank:
+    with Bank(operator.cluster, _PAUSE_S) as bank:
         for step in DDL_STEPS if len(operator.cluster.nodes) > 3 else IN_SHARDS:
             operator.kill_during_ddl(step, bank)
     assert bank.wrong() == []

@@ -6,6 +6,7 @@ test, and a benchmark of duckraft beside PostgreSQL.
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -58,13 +59,14 @@ class Place:
             path = self.folder / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(dedent(text).lstrip("\n"))
+            shutil.rmtree(path.parent / "__pycache__", ignore_errors=True)  # It goes by whole seconds.
 
     def run(self, *command: str, fails: bool = False, more: Mapping[str, str] | None = None) -> str:
         """What a program prints in the folder. fails: whether it must. more: for its environment."""
         done = subprocess.run(
             command,
             cwd=self.folder,
-            env={**environment(), "PYTHONDONTWRITEBYTECODE": "1", **(more or {})},
+            env={**environment(), **(more or {})},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,

@@ -130,6 +130,7 @@ def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
         return execute(sessions, group, sql, *more, **named)
 
     monkeypatch.setattr(schema_changes, "_WAIT_S", 0.1)
+    monkeypatch.setattr(schema_changes, "_FAILOVER_S", 0.1)
     with monkeypatch.context() as patched:
         patched.setattr(GroupSessions, "execute", but_not_west)
         for sql in ("ALTER TABLE t DROP COLUMN s", "SELECT count(*) FROM t"):
