@@ -6,12 +6,14 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from unittest.mock import Mock
 
 import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.replication.replay import Replay
 from duckraft.engine.running import duckdb_settings
 from duckraft.engine.running.configuring import kept, paths
 from duckraft.engine.running.setting_classes import ALIASES, NEUTRAL, REFUSED, SESSION_ONLY, canonical
@@ -122,15 +124,29 @@ def test_a_replica_replays_by_the_settings_of_the_writer(members: Members) -> No
 
 
 @pytest.mark.slow
-def test_a_replica_waits_for_memory(members: Members, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_replica_exceeds_its_memory_limit_to_replay_a_commit(members: Members) -> None:
     primary = members.primary()
     (replica,) = others(members, primary)
     primary.run("CREATE TABLE t (k BIGINT PRIMARY KEY)")
     replica.caught_up()
     replica.run("SET memory_limit = '3MB'")
     primary.run("INSERT INTO t FROM range(200000)")
-    wait_for(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
+    replica.caught_up()
     assert replica.failures == []
     replica.run("RESET memory_limit")
-    replica.caught_up()
     assert replica.run("SELECT count(*) FROM t") == [(200000,)]
+
+
+@pytest.mark.slow
+def test_a_replica_waits_for_memory_that_it_cannot_get(members, caplog, monkeypatch):
+    primary = members.primary()
+    (replica,) = others(members, primary)
+    primary.run("CREATE TABLE t (k BIGINT PRIMARY KEY)")
+    replica.caught_up()
+    with monkeypatch.context() as patch:
+        patch.setattr(Replay, "_try", Mock(side_effect=OperationalError("out of memory", sqlstate="53200")))
+        primary.run("INSERT INTO t FROM range(1000)")
+        wait_for(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
+    replica.caught_up()
+    assert replica.failures == []
+    assert replica.run("SELECT count(*) FROM t") == [(1000,)]

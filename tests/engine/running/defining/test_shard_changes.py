@@ -130,7 +130,7 @@ def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
         assert sequence.reserved == 1 + BLOCK
 
 
-def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_reopening(
+def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_the_restart(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Database.open(path) as database:
@@ -139,7 +139,8 @@ def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_reopening(
             cache = database.gateway.transactions.stores[1].memtable.cache
             patch.setattr(cache, "changing", Mock(side_effect=OperationalError("out of memory")))
             error = error_of(session, "ALTER TABLE t ADD COLUMN w INT DEFAULT 3")
-        assert "is committed" in error.message
+        assert (error.sqlstate, error.outcome_known) == ("40003", False)
+        assert rows(database.session(), "SELECT count(*), min(w), max(w) FROM t") == [(20, 3, 3)]
     for _ in range(2):
         with Database.open(path) as database:
             assert rows(database.session(), "SELECT count(*), min(w), max(w) FROM t") == [(20, 3, 3)]
