@@ -20,7 +20,9 @@ from . import (
     groups,
     grow,
     hot,
+    ingest,
     keys,
+    large,
     larger,
     load,
     memory,
@@ -71,6 +73,8 @@ def main() -> None:
 
 main.add_command(analytics.tpcds)
 main.add_command(exhaustion.exhaustion)
+main.add_command(ingest.ingest)
+main.add_command(large.large)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)
 main.add_command(subscribe.subscribe)

@@ -26,7 +26,7 @@ _LOAD = "INSERT INTO t SELECT hash(range) // 2 FROM range(200000)"
 def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Members]:
     """Three nodes with an archive, which compact their logs as soon as they may."""
     monkeypatch.setattr(journal, "SETTINGS", Settings(trailing_entries=4))
-    monkeypatch.setattr(replica, "COMPACT_ENTRIES", 1)
+    monkeypatch.setattr(replica, "COMPACT_ENTRIES", 0)  # Also if no entry follows a partial compaction.
     monkeypatch.setattr(replica, "_COMPACT_S", 0.1)
     monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
     monkeypatch.setattr(relay, "PATIENCE_S", 0.2)

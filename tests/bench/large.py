@@ -1,0 +1,166 @@
+"""Keyed tables that outgrow `memory_limit`: what works at each size, and what a key costs a load."""
+
+from __future__ import annotations
+
+import random
+import statistics
+import time
+from contextlib import contextmanager
+
+import click
+import psutil
+import psycopg
+
+from .grouped import wait_for_groups
+from .keyed_table import COLUMNS, KEYS, LAYOUTS, connect, deployed, load, rows_of
+
+READ_GOAL_MS, KEY_COST_GOAL = 10, 1.5
+TABLES, TABLE_ROWS, TABLES_MEMORY_LIMIT = 1000, 100, "500MB"
+_STATEMENTS, _UPSERTS, _UPSERT_ROWS = 100, 5, 1000
+
+_layout = click.option("--layout", default="server", show_default=True, type=click.Choice(LAYOUTS))
+_key = click.option("--key", "kind", default="uuid", show_default=True, type=click.Choice(list(KEYS)))
+
+
+@click.group()
+def large():
+    """Keyed tables larger than memory. Exits with 1 at the first statement that fails."""
+
+
+@contextmanager
+def _reported(progress):
+    """Turns an error of the database into the benchmark's result. progress: says how far it has come."""
+    try:
+        yield
+    except psycopg.Error as error:
+        raise click.ClickException(f"{progress()}: {error.sqlstate} {str(error).splitlines()[0]}") from None
+
+
+def _create(connection, name, key, on, *, is_keyed=True):
+    constraint = f", PRIMARY KEY ({key.columns})" if is_keyed else ""
+    connection.execute(f"CREATE TABLE {name} ({key.declared}, {COLUMNS}{constraint}) SHARD BY HASH (id){on}")
+
+
+def _median_ms(connection, statements, rows):
+    """Each statement must return or write so many rows."""
+    times_s = []
+    for sql in statements:
+        began_s = time.perf_counter()
+        assert connection.execute(sql).rowcount == rows, sql
+        times_s.append(time.perf_counter() - began_s)
+    return statistics.median(times_s) * 1000
+
+
+def _listed(key, numbers):
+    return rows_of(key, f"(VALUES {', '.join(f'({number})' for number in numbers)})")
+
+
+def _resident_mb(cluster):
+    processes = [one for node in cluster.nodes.values() for one in (node.process_id, *node.group_processes())]
+    return sum(psutil.Process(one).memory_info().rss for one in processes) / 1e6
+
+
+def _disk_mb(cluster):
+    files = (path for node in cluster.nodes.values() for path in node.place.folder.rglob("*.duckdb"))
+    return sum(path.stat().st_size for path in files) / 1e6
+
+
+def _statements(connection, key, rows):
+    """Measures short statements on a table of so many rows, which then has `_STATEMENTS` more."""
+    reads = (f"SELECT * FROM event WHERE {key.condition(i)}" for i in random.sample(range(rows), _STATEMENTS))
+    inserts = (f"INSERT INTO event {_listed(key, [i])}" for i in range(rows, rows + _STATEMENTS))
+    upserts = (
+        f"INSERT INTO event {_listed(key, random.sample(range(rows), _UPSERT_ROWS))}"
+        f" ON CONFLICT ({key.columns}) DO UPDATE SET amount = excluded.amount + 1"
+        for _ in range(_UPSERTS)
+    )
+    return (
+        f"uncached read {_median_ms(connection, reads, 1):.1f} ms (goal {READ_GOAL_MS}), "
+        f"insert {_median_ms(connection, inserts, 1):.1f} ms, "
+        f"upsert of {_UPSERT_ROWS} keys {_median_ms(connection, upserts, _UPSERT_ROWS):.0f} ms"
+    )
+
+
+def _kill_and_reopen(cluster, rows):
+    """Returns the seconds until a query finds all rows again."""
+    began_s = time.perf_counter()
+    for node in cluster.nodes.values():
+        node.kill()
+        node.start()
+    cluster.wait_until_healthy()
+    if len(cluster.nodes) > 1:
+        wait_for_groups(cluster)
+    assert cluster["n1"].ask("SELECT count(*) FROM event") == [(rows,)]
+    return time.perf_counter() - began_s
+
+
+@large.command()
+@_layout
+@_key
+@click.option("--rows", "sizes", multiple=True, default=(10_000_000, 100_000_000), show_default=True)
+@click.option("--memory-limit", default="1GB", show_default=True, help="Of each process.")
+def grow(layout, kind, sizes, memory_limit):
+    """Grow a table with a key and one index. At each size, run short statements, SIGKILL and reopen."""
+    key, rows = KEYS[kind], 0
+    with deployed(layout, memory_limit) as (cluster, on), _reported(lambda: f"after {rows:,} rows"):
+        with connect(cluster) as connection:
+            _create(connection, "event", key, on)
+            connection.execute("CREATE INDEX event_created ON event (created)")
+        for size in sorted(sizes):
+            with connect(cluster) as connection:
+                began_s = time.perf_counter()
+                load(connection, "event", key, rows, size)
+                rows, load_s = size, time.perf_counter() - began_s
+                measured = _statements(connection, key, rows)
+            rows += _STATEMENTS
+            resident_mb, reopen_s = _resident_mb(cluster), _kill_and_reopen(cluster, rows)
+            with connect(cluster) as connection:
+                assert {row[4] for row in connection.execute("CHECK TABLE event")} == {"ok"}
+            click.echo(
+                f"{layout}, {kind} key, {size:,} rows at {memory_limit}: load {load_s:.0f} s, {measured}, "
+                f"resident {resident_mb:.0f} MB, SIGKILL and reopening {reopen_s:.1f} s"
+            )
+
+
+@large.command("load")
+@_layout
+@_key
+@click.option("--rows", default=10_000_000, show_default=True)
+def load_command(layout, kind, rows):
+    """The time and disk space of a bulk load with a key, relative to one without."""
+    costs = []
+    for is_keyed in (False, True):
+        with (
+            deployed(layout, "4GB") as (cluster, on),
+            connect(cluster) as connection,
+            _reported(lambda: "load"),
+        ):
+            _create(connection, "event", KEYS[kind], on, is_keyed=is_keyed)
+            began_s = time.perf_counter()
+            load(connection, "event", KEYS[kind], 0, rows)
+            connection.execute("CHECKPOINT")
+            costs.append((time.perf_counter() - began_s, _disk_mb(cluster)))
+    (plain_s, plain_mb), (keyed_s, keyed_mb) = costs
+    click.echo(
+        f"{layout}, {kind} key, {rows:,} rows: {keyed_s / plain_s:.2f} times the time ({keyed_s:.1f} against "
+        f"{plain_s:.1f} s), {keyed_mb / plain_mb:.2f} times the disk space ({keyed_mb:.0f} against "
+        f"{plain_mb:.0f} MB); goal {KEY_COST_GOAL} for both"
+    )
+
+
+@large.command()
+@click.option("--count", default=TABLES, show_default=True, type=click.IntRange(min=1))
+def tables(count):
+    """Many small keyed tables in little memory."""
+    filled = 0
+    with (
+        deployed("server", TABLES_MEMORY_LIMIT) as (cluster, on),
+        connect(cluster) as connection,
+        _reported(lambda: f"after {filled} tables"),
+    ):
+        while filled < count:
+            _create(connection, f"event{filled}", KEYS["uuid"], on)
+            load(connection, f"event{filled}", KEYS["uuid"], 0, TABLE_ROWS)
+            filled += 1
+        resident_mb = _resident_mb(cluster)
+    click.echo(f"{count} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: resident {resident_mb:.0f} MB")
