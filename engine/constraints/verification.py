@@ -9,8 +9,8 @@ from __future__ import annotations
 from ..catalog.model import KeyKind, Table, UniqueKey
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
+from ..shards.binding import view_name
 from ..shards.definitions import constraints_of, linked_tables, native_foreign_keys, unique_indexes
-from ..shards.names import user_table
 from .finder import numbered
 from .kept import Key, Link, Unique, link_of, unique_of
 from .violations import listed_parts
@@ -59,8 +59,8 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
 
 
 def _duplicates(unique: Unique) -> Verification:
-    key, table = unique.key, user_table(unique.key.table)
-    # Grouping by a hash first needs eight bytes for each row, however long the key is.
+    key, table = unique.key, view_name(unique.key.table)
+    # Grouping by a hash first needs the same memory for each row, however long the key is.
     hashed = f"system.main.hash({', '.join(key.compared)})"
     suspects = f"SELECT {hashed} FROM {table} WHERE {key.present} GROUP BY 1 HAVING count(*) > 1"
     repeated = (
@@ -81,8 +81,8 @@ def _duplicates(unique: Unique) -> Verification:
 
 def _orphans(link: Link) -> Verification:
     child, parent = link.child, link.parent
-    children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {user_table(child.table)}"
-    parents = f"SELECT {numbered(parent.compared)} FROM {user_table(parent.table)}"
+    children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {view_name(child.table)}"
+    parents = f"SELECT {numbered(parent.compared)} FROM {view_name(parent.table)}"
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     query = (
         f"SELECT count(*), system.main.min(shown) FROM ({children} WHERE {child.present}) AS c"

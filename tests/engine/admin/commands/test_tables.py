@@ -133,3 +133,9 @@ def test_it_covers_the_keys_that_duckdb_enforces(session):
         ("names", "UNIQUE INDEX", "ok"),
         ("things_kind_fkey", "FOREIGN KEY", "ok"),
     ]
+
+
+def test_a_temporary_table_does_not_take_the_place_of_the_table(session):
+    session.execute("CREATE TABLE kept (id INT PRIMARY KEY) SHARD BY HASH (id)")
+    session.execute("CREATE TEMP TABLE kept AS SELECT 1 AS id FROM range(2)")
+    assert [row[4] for row in rows(session, "CHECK TABLE memory.main.kept")] == ["ok"]
