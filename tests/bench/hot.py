@@ -105,6 +105,7 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
         limit.follow()
         wait_for(cluster, _TO_DO, [(True,)], limit.follow)
         first.ask("SET CLUSTER balancing = 'on'")
+        wait_for(cluster, "SELECT count(*) > 0 FROM duckraft.tasks", [(True,)], limit.follow)
         wait_for(cluster, _TO_DO, [(False,)], partial(limit.follow, may_fall=False))
         wait_for(cluster, "SELECT state FROM duckraft.tasks WHERE state <> 'done'", [])
         took_s = time.monotonic() - began_s
