@@ -76,7 +76,7 @@ def _statements(connection, key, rows):
     )
     return (
         f"uncached read {_median_ms(connection, reads, 1):.1f} ms (goal {READ_GOAL_MS}), "
-        f"insert {_median_ms(connection, inserts, 1):.1f} ms, "
+        f"one-row INSERT … SELECT {_median_ms(connection, inserts, 1):.1f} ms, "
         f"upsert of {_UPSERT_ROWS} keys {_median_ms(connection, upserts, _UPSERT_ROWS):.0f} ms"
     )
 
