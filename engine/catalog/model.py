@@ -78,7 +78,7 @@ class KeyKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UniqueKey:
-    """A unique key that duckraft keeps, since no shard could: it lacks the shard key, is partial, or deferrable.
+    """A primary key, unique constraint or unique index that duckraft enforces.
 
     columns: an empty name for each part that is an expression. expressions: all parts as SQL, if one of them is.
     condition: SQL for the rows that count; empty for all. deferrable, deferred: as of a `ForeignKey`.
@@ -101,6 +101,17 @@ class UniqueKey:
     def is_plain(self) -> bool:
         """Whether the values of its columns name one row at most, at any time."""
         return not (self.expressions or self.condition or self.deferrable)
+
+
+@dataclass(frozen=True, slots=True)
+class TableIndex:
+    """An index that exists only in the catalog. A unique one also has a `UniqueKey` of the same name.
+
+    columns: an empty name for each part that is an expression.
+    """
+
+    name: str
+    columns: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +143,9 @@ class Table:
     is_pinned: bool = False
     unique_keys: tuple[UniqueKey, ...] = ()
     groups: tuple[str, ...] = ()
+    indexes: tuple[TableIndex, ...] = ()
+    has_bare_shards: bool = False
+    """Whether its shards have no DuckDB keys or indexes, and get none. Tables of earlier releases may have some."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -152,6 +166,27 @@ class Table:
     def kept_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
         """All keys that duckraft keeps for it."""
         return (*self.unique_keys, *self.foreign_keys)
+
+    @property
+    def local_keys(self) -> tuple[UniqueKey, ...]:
+        """The unique keys that each shard checks alone after every write, under the locks of the written rows."""
+        return tuple(key for key in self.unique_keys if self._is_local(key))
+
+    @property
+    def global_keys(self) -> tuple[UniqueKey, ...]:
+        """The unique keys whose values need locks of their own: they span shards, or are partial or deferrable."""
+        return tuple(key for key in self.unique_keys if not self._is_local(key))
+
+    def _is_local(self, key: UniqueKey) -> bool:
+        is_immediate = not (key.condition or key.deferrable)
+        return (
+            is_immediate and self.has_bare_shards and not self.is_distributed and self.colocates(key.columns)
+        )
+
+    def colocates(self, columns: Iterable[str]) -> bool:
+        """Return whether rows that are equal in these columns are on the same shard."""
+        shard_key = {name.lower() for name in self.shard_key}
+        return self.is_reference or (bool(shard_key) and shard_key <= {name.lower() for name in columns})
 
     @property
     def homes(self) -> tuple[int, ...]:

@@ -14,11 +14,11 @@ from dataclasses import replace
 from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..shards.definitions import generated_columns
 from ..shards.elsewhere import defining_table
 from ..shards.states import has_states
 from ..sql.sequences import at_gateway, draws
 from ..storage import duck
+from ..storage.shard import generated_columns
 from ..types import Column, quote_identifier
 from .gateway import Gateway
 

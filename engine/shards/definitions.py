@@ -8,13 +8,13 @@ Leaves to others: what users see of it (`gateway/user_catalog.py`), changing it 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any
 
 from ..catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
 from ..lazy import dataclass
 from ..sql.constraints import index_clause, indexed_columns
 from ..sql.lexer import significant
 from ..storage import duck, shard
+from ..storage.shard import generated_columns
 from ..transactions.writer import ShardWriter
 from ..types import quote_string
 from .elsewhere import DATABASE
@@ -304,20 +304,6 @@ def defaults_and_generated(
     """By column, the default or None; and by generated column its expression. table: its full name."""
     described = duck.rows(connection, f"DESCRIBE {table}")
     return {row[0]: row[4] for row in described}, generated_columns(connection, table, described)
-
-
-def generated_columns(
-    connection: duck.Connection, table: str, described: Sequence[tuple[Any, ...]]
-) -> dict[str, str]:
-    """The expressions of generated columns: DuckDB lists them as defaults in one place and not in the other."""
-    without = {row[0] for row in described if row[4] is None}
-    # duckdb_columns() would go through the columns of all tables.
-    listed = duck.rows(
-        connection,
-        "SELECT name, dflt_value FROM system.main.pragma_table_info(?) WHERE dflt_value IS NOT NULL",
-        [table],
-    )
-    return {name: expression for name, expression in listed if name in without}
 
 
 def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str]:

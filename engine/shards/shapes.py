@@ -7,8 +7,9 @@ from typing import Any
 from ..catalog.definition import ForeignKey, Shape
 from ..sql.names import check_spelling
 from ..storage import duck, shard
+from ..storage.shard import generated_columns
 from ..types import Column, quote_identifier
-from .definitions import OF_TABLE, generated_columns
+from .definitions import OF_TABLE
 from .states import as_values, has_states
 
 
