@@ -20,11 +20,11 @@ from dataclasses import replace
 from ..errors import IntegrityError, SerializationError, Violated
 from ..lazy import dataclass
 from ..participants.interface import ValueWait
+from ..participants.unique_checks import duplicate_error
 from ..transactions.key_locks import Purpose, ValueLock
 from .filters import Filters, Loaded, hashed
 from .finder import Finder, all_shards, asking, numbered, shards_of
 from .kept import FEW, KeptKeys, Key, Link, Unique, Value
-from .violations import duplicate_detail
 
 _MOST_SORTED = 1 << 24
 """So many hashes are in memory at a time, twice: 256 MB."""
@@ -274,18 +274,8 @@ def _any_orphan(
 def _refuse_repeated(unique: Unique, counts: Counter[Value]) -> None:
     """Raise DuckDB's error for a value that several rows have."""
     value = min((value for value, rows in counts.items() if rows > 1), default=None)
-    if value is None:
-        return
-    key, definition = unique.key, unique.definition
-    names = [column or part for column, part in zip(key.columns, key.parts, strict=True)]
-    listed = ", ".join(f"{name}: {text}" for name, text in zip(names, value, strict=True))
-    kind = "primary key" if definition.kind == "PRIMARY KEY" else "unique"
-    raise IntegrityError(
-        f'Duplicate key "{listed}" violates {kind} constraint.',
-        sqlstate="23505",
-        detail=duplicate_detail(names, value),
-        violated=Violated(key.table.schema, key.table.name, definition.name),
-    )
+    if value is not None:
+        raise duplicate_error(unique.key.table, unique.definition, value)
 
 
 def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError:

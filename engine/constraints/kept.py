@@ -254,7 +254,7 @@ class KeptKeys:
             table = (
                 catalog.tables.get(table.key, table) if table.is_distributed else table
             )  # Its DDL takes no lock here.
-            uniques = tuple(unique_of(self._gateway, table, key) for key in table.unique_keys)
+            uniques = tuple(unique_of(self._gateway, table, key) for key in table.global_keys)
             parents = tuple(
                 link_of(self._gateway, table, key, catalog.tables[key.parent_key])
                 for key in table.foreign_keys

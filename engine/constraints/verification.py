@@ -6,14 +6,14 @@ None relies on what it verifies: values are compared across all shards and witho
 
 from __future__ import annotations
 
-from ..catalog.model import KeyKind, Table, UniqueKey
+from ..catalog.model import KeyKind, Table
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
+from ..participants.unique_checks import keys_on_shards, listed_parts
 from ..shards.binding import view_name
-from ..shards.definitions import constraints_of, linked_tables, native_foreign_keys, unique_indexes
+from ..shards.definitions import linked_tables, native_foreign_keys
 from .finder import numbered
 from .kept import Key, Link, Unique, link_of, unique_of
-from .violations import listed_parts
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,13 +33,8 @@ class Verification:
 def verifications(gateway: Gateway, table: Table) -> list[Verification]:
     """Return those of a table's unique keys, and of the foreign keys from it and to it. Raises errors.Error."""
     catalog = gateway.placed
+    keys = [*keys_on_shards(gateway, table), *table.global_keys]
     with gateway.asking(about_rows=False) as connection:
-        keys = [
-            UniqueKey(one.name, KeyKind(one.kind), one.columns)
-            for one in constraints_of(connection, table)
-            if one.kind in (KeyKind.PRIMARY, KeyKind.UNIQUE)
-        ]
-        keys += [*table.unique_keys, *unique_indexes(connection, table)]
         linked = linked_tables(connection)
         native = {
             key: native_foreign_keys(connection, catalog.tables[key])

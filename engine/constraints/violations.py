@@ -7,20 +7,18 @@ Leaves to others: keys that duckraft keeps, whose errors say it themselves (`con
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 
 from ..catalog.model import Table
 from ..errors import IntegrityError, Violated
 from ..gateway.gateway import Gateway
+from ..participants.unique_checks import duplicate_detail
 from ..shards.definitions import Constraint, constraints_of, indexes_of
 from ..sql.constraints import indexed_columns
 from ..sql.lexer import significant
 from ..sql.target import name_of_target
 from ..sql.within import changes_within
 from ..storage import duck
-from ..types import quote_identifier
 
-_PLAIN = re.compile(r"[a-z_][a-z0-9_]*")
 _NOT_NULL = re.compile(r"NOT NULL constraint failed: .*?\.(.*)")
 _CHECK = re.compile(r"CHECK constraint failed on table .* with expression (.*)", re.DOTALL)
 _DUPLICATE = re.compile(r'Duplicate key "(.*)" violates (primary key|unique) constraint', re.DOTALL)
@@ -44,23 +42,6 @@ def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
         error.detail = error.detail or _detail(constraint, error.message)
     elif len(tables) == 1:
         error.violated = Violated(tables[0].schema, tables[0].name)
-
-
-def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
-    """Returns PostgreSQL's DETAIL for a duplicate key, which ORMs parse. parts: as in `listed_parts`."""
-    return f"Key ({listed_parts(parts)})=({', '.join(values)}) already exists."
-
-
-def listed_parts(parts: Sequence[str]) -> str:
-    """Returns the parts of a key as PostgreSQL lists them. parts: column names, or `(expression)`."""
-    return ", ".join(
-        part[1:-1]
-        if part[0] + part[-1] == "()"
-        else part
-        if _PLAIN.fullmatch(part)
-        else quote_identifier(part)
-        for part in parts
-    )
 
 
 def _detail(key: Constraint, message: str) -> str | None:

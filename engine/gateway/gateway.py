@@ -95,6 +95,8 @@ class Gateway:
         """Where shards are that this process does not have."""
         memory = MemoryBudget(self.sessions.statements)
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
+        self.transactions.catalog = lambda: self.catalogs.in_force
+        self.transactions.scratch = lambda: self.scratch.path
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()

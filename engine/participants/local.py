@@ -38,7 +38,7 @@ from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, 
 from .logged_rows import logged_rows
 from .reach import only_adds
 from .row_changes import BEFORE_NEW_ROWS
-from .statements import run_whole
+from .shard_statements import ShardStatement
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -109,14 +109,14 @@ class LocalParticipant:
         results, settings = [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
             text = with_values(next(iter(writers.values())).connection, sql)
-            operation = Operation(text.sql, parameters, settings=settings)
+            statement = ShardStatement(self._gateway, table, text, parameters)
+            operation = Operation(statement.sql, parameters, settings=settings)
             for number, writer in writers.items():
                 with work(CHANGE, number) as done:
                     if capture := self._capture(table, writer):
                         capture.changes.note(operation)
-                    result = run_whole(
-                        self._connections, writer.connection, text, parameters, "", returning=returning
-                    )
+                    result = statement.run(self._connections, writer, returning=returning)
+                    statement.check(writer, result.rowcount)
                     done.rows = result.rowcount
                 if result.rowcount:
                     writer.record(operation)
@@ -130,16 +130,17 @@ class LocalParticipant:
         with self._transactions.atomic([number]) as writers:
             writer = writers[number]
 
-            def run(relation: str) -> Result:
-                sql = f"{write.sql(shard, relation)}\n{write.returning}"
-                text, given = Composed(((sql, None),)), parameters_in(sql, write.parameters)
-                return run_whole(
-                    connections, writer.connection, text, given, "", returning=bool(write.returning)
-                )
-
+            statement = self._statement(write, shard, write.no_rows if query is None else ROWS_NAME)
+            run = partial(
+                statement.run,
+                connections,
+                writer,
+                returning=bool(write.returning),
+                suffix=f"\n{write.returning}",
+            )
             if query is None:
-                return run(write.no_rows)
-            results, operation = [], self._operation(write, shard)
+                return run()
+            results, operation = [], self._operation(write, statement)
             types, is_open = [one.type for one in write.columns], connections.snapshots.is_open
             capture = self._capture(write.table, writer)
             for chunk in logged_rows(
@@ -148,8 +149,9 @@ class LocalParticipant:
                 if capture:
                     capture.changes.note(operation(chunk))
                 with bound(writer.connection, chunk):
-                    results.append(run(ROWS_NAME))
+                    results.append(run())
                 writer.record(operation(chunk))
+            statement.check(writer, sum(result.rowcount for result in results))
             if capture:
                 capture.finish(self._transactions, has_changed=bool(results))
         return combined("", results)
@@ -157,18 +159,22 @@ class LocalParticipant:
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
         table, captures = write.table, list[ShardCapture]()
-        operations = [self._operation(write, shard) for shard in range(len(table.placements))]
+        statements = [self._statement(write, shard) for shard in range(len(table.placements))]
+        operations = [self._operation(write, statement) for statement in statements]
         most_bytes = None if write.is_whole else chunk_bytes
         self._transactions.open()  # The writers outlast the block.
         with self._transactions.atomic(table.homes) as writers:
 
             def load(shard: int, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
-                writer, sql = writers[table.placements[shard]], write.sql(shard, ROWS_NAME)
-                batches = self._within_index_budget(table, batches)
+                writer, statement = writers[table.placements[shard]], statements[shard]
+                if not table.has_bare_shards:
+                    batches = self._within_index_budget(table, batches)
                 if capture := self._capture(table, writer):
                     captures.append(capture)
-                    if not only_adds(sql):
-                        return _upsert(writer, capture, map(operations[shard], _chunked(batches, most_bytes)))
+                if not only_adds(sql := statement.sql):
+                    chunked = map(operations[shard], _chunked(batches, most_bytes))
+                    return self._upsert(writer, statement, capture, chunked)
+                if capture:
                     capture.changes.note(Operation(sql))
                 chunks = _Chunks(writer, operations[shard], most_bytes)
                 rows = map(chunks.add, batches) if writer.recording else batches
@@ -176,11 +182,30 @@ class LocalParticipant:
                     ((count,),) = duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))
                 writer.changed = True
                 chunks.finish()
+                statement.check(writer, count)
                 return int(count)
 
             yield load
         for capture in captures:
             capture.finish(self._transactions, has_changed=True)
+
+    def _upsert(
+        self,
+        writer: ShardWriter,
+        statement: ShardStatement,
+        capture: ShardCapture | None,
+        operations: Iterator[Operation],
+    ) -> int:
+        """Run a load that may meet existing rows. It goes in chunks, since its rows are read more than once."""
+        count = 0
+        for operation in operations:
+            if capture:
+                capture.changes.note(operation)
+            with bound(writer.connection, cast("Rows", operation.rows)):
+                count += statement.run(self._connections, writer, returning=False).rowcount
+            writer.record(operation)
+        statement.check(writer, count)
+        return count
 
     def _within_index_budget(
         self, table: Table, batches: Iterator[pa.RecordBatch]
@@ -202,8 +227,13 @@ class LocalParticipant:
         capture = self._gateway.shared(Captures).of(table) if self._altering is None else None
         return None if capture is None else ShardCapture(self._gateway, table, capture, writer)
 
-    def _operation(self, write: Write, shard: int) -> Callable[[Rows], Operation]:
-        sql = write.sql(shard, ROWS_NAME)
+    def _statement(self, write: Write, shard: int, rows: str = ROWS_NAME) -> ShardStatement:
+        sql = write.sql(shard, rows)
+        given = parameters_in(f"{sql}\n{write.returning}", write.parameters)
+        return ShardStatement(self._gateway, write.table, Composed(((sql, None),)), given, write.no_rows)
+
+    def _operation(self, write: Write, statement: ShardStatement) -> Callable[[Rows], Operation]:
+        sql = statement.sql
         given = parameters_in(sql, write.parameters)
         return partial(Operation, sql, given, settings=self._settings(write.table, sql, given))
 
@@ -349,17 +379,6 @@ def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Itera
         yield from (arrow_rows([compact(batch)]) for batch in batches)
     elif whole := [compact(batch) for batch in batches]:
         yield arrow_rows(whole)
-
-
-def _upsert(writer: ShardWriter, capture: ShardCapture, operations: Iterator[Operation]) -> int:
-    """A captured load that may update rows: a stream cannot be read twice, so it goes in chunks."""
-    count = 0
-    for operation in operations:
-        capture.changes.note(operation)
-        with bound(writer.connection, cast("Rows", operation.rows)):
-            count += duck.rows(writer.connection, operation.sql, operation.parameters)[0][0]
-        writer.record(operation)
-    return count
 
 
 class _Chunks:

@@ -26,11 +26,11 @@ def named_key(
     table: Table, comparisons: Sequence[Comparison]
 ) -> tuple[UniqueKey, tuple[OfColumn, ...]] | None:
     """A unique key of which each column is said to equal constants, and these comparisons."""
-    if not table.unique_keys:
+    if not (keys := table.global_keys):
         return None
     equal = {one.column.lower(): one for one in reversed(comparisons) if one.operator is Operator.IN}
     kinds = {column.name: column.type for column in table.columns}
-    for key in table.unique_keys:
+    for key in keys:
         if key.is_plain and all(name.lower() in equal for name in key.columns):
             return key, tuple((equal[name.lower()], name, kinds[name]) for name in key.columns)
     return None

@@ -27,8 +27,9 @@ from ..running.defining.row_versions import is_about_rows, may_be_from_old_versi
 from ..sql.target import name_of_target
 from ..storage import duck, settings, shard
 from ..storage.error_monitor import OUT_OF_MEMORY
-from ..storage.operations import Operation, apply, joined, of_commit
+from ..storage.operations import Operation, joined, of_commit
 from ..transactions.expression_indexes import ExpressionIndex
+from ..transactions.keyed_writes import KeyedWrites
 from ..transactions.store import ShardStore
 from .failures import BaseBackupNeededError
 from .journal import Journal
@@ -225,7 +226,8 @@ class Replay:
                 stores[number].check()
                 stores[number].pinned.store()
             try:
-                ran = [self._run(number, operations) for number, operations in by_shard.items()]
+                begun = {number: self._begin(stores[number]) for number in by_shard}
+                ran = [self._run(begun[number], operations) for number, operations in by_shard.items()]
                 if any(ran):
                     self._gateway.expression_indexes.forget()
                     indexes = []
@@ -239,7 +241,7 @@ class Replay:
             numbers = sorted(by_shard)
             with self._gateway.versions.changing(numbers), self._gateway.transactions.gate.committing():
                 for number in numbers:
-                    stores[number].apply(self._connections[number], by_shard[number][-1][0])
+                    stores[number].apply(begun[number], by_shard[number][-1][0])
             for number in numbers:
                 self._note(stores[number], by_shard[number])
         return ()
@@ -254,17 +256,21 @@ class Replay:
                         found.setdefault(number, []).append((change.index, operations))
         return found
 
-    def _run(self, number: int, operations: Sequence[tuple[int, bytes]]) -> bool:
-        """Run operations in a new transaction of DuckDB's on a shard; whether any has changed definitions."""
-        connection = self._connections.get(number)
+    def _begin(self, store: ShardStore) -> KeyedWrites:
+        connection = self._connections.get(store.number)
         if connection is None:
-            connection = self._connections[number] = duck.cursor(self._gateway.instance)
+            connection = self._connections[store.number] = duck.cursor(self._gateway.instance)
             settings.settle(connection)
-            shard.use(connection, number)
-        duck.execute(connection, "BEGIN")
+            shard.use(connection, store.number)
+        keyed = KeyedWrites(store.key_maps, connection)
+        keyed.begin()
+        return keyed
+
+    def _run(self, keyed: KeyedWrites, operations: Sequence[tuple[int, bytes]]) -> bool:
+        """Run operations in a shard's transaction, and return whether any of them is DDL."""
         defines = False
         for operation in joined(_decoded(operations)):
-            apply(connection, operation)
+            keyed.apply(operation)
             defines = defines or _DEFINITION.match(operation.sql) is not None
         return defines
 

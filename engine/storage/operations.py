@@ -27,7 +27,8 @@ where the bytes lie (`log.py`).
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from functools import lru_cache
 from itertools import groupby, islice
 from typing import Any, NamedTuple, cast
@@ -265,20 +266,21 @@ def _join(members: Sequence[Operation]) -> Operation:
     return Operation(first.sql[: first.head] + rows, values or None, None, first.settings, first.head)
 
 
-def apply(connection: duck.Connection, operation: Operation, deviating: Settings = ()) -> None:
+def apply(
+    connection: duck.Connection,
+    operation: Operation,
+    deviating: Settings = (),
+    running: Callable[[str, Parameters], AbstractContextManager[str]] = lambda sql, _: nullcontext(sql),
+) -> None:
     """Run an operation on a connection of its shard, inside a transaction. Raises errors.Error.
 
-    connection: its settings are those of `settings.settle`, but for those in `deviating`.
+    connection: its settings are those of `settings.settle`, but for those in `deviating`. running: surrounds each
+    statement and gives its text; a shard that may have key maps needs `KeyedWrites.running`.
     """
     for one in expanded(connection, operation):
-        with in_force(connection, one.settings, deviating):
-            if one.rows is None:
-                _run(connection, one)
-            else:
-                with bound(connection, one.rows):
-                    _run(connection, one)
-
-
-def _run(connection: duck.Connection, operation: Operation) -> None:
-    duck.execute(connection, operation.sql, operation.parameters)
-    duck.guarded(connection.fetchall)
+        with (
+            in_force(connection, one.settings, deviating),
+            nullcontext() if one.rows is None else bound(connection, one.rows),
+            running(one.sql, one.parameters) as sql,
+        ):
+            duck.rows(connection, sql, one.parameters)

@@ -23,6 +23,7 @@ Field = tuple[str, str]
 Key = tuple[Any, ...]
 Values = Mapping[Field, Any]
 
+_SOURCE = '"duckraft keys"'
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
 _NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
@@ -82,7 +83,7 @@ class RowWrites:
         for key, values in self._updated.items():
             changes.setdefault(tuple(values), []).append((*values.values(), *key))
         for fields, rows in changes.items():
-            if len(rows) == 1:  # DuckDB finds it by the index, and plans no join.
+            if len(rows) == 1:  # DuckDB plans no join for it.
                 yield _by_key(table, self.key, fields), _bindable(rows[0])
             else:
                 yield _by_keys(table, self.key, fields), _columns(rows)
@@ -154,12 +155,12 @@ def _by_key(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> st
 
 def _by_keys(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
     """As `_by_key`, with a list for each parameter."""
-    assigned = ", ".join(f"{name} = source.{name}" for name, _ in fields)
-    matched = " AND ".join(f"target.{name} = source.{name}" for name, _ in key)
+    assigned = ", ".join(f"{name} = {_SOURCE}.{name}" for name, _ in fields)
+    matched = " AND ".join(f"target.{name} = {_SOURCE}.{name}" for name, _ in key)
     change = (
         f"UPDATE {table} AS target SET {assigned} FROM" if fields else f"DELETE FROM {table} AS target USING"
     )
-    return f"{change} ({_unnested(fields + key)}) AS source WHERE {matched}"
+    return f"{change} ({_unnested(fields + key)}) AS {_SOURCE} WHERE {matched}"
 
 
 def _names(fields: Sequence[Field]) -> str:

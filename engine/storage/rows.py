@@ -13,6 +13,7 @@ import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, TypeAlias
 from uuid import uuid4
@@ -240,9 +241,25 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
         duck.drop_table(connection, numbered)
 
 
+class _Rereadable:
+    """An Arrow stream that each statement reads from its start, and decompresses as it goes."""
+
+    def __init__(self, data: bytes) -> None:
+        import pyarrow as pa
+
+        self._open = partial(pa.ipc.open_stream, data)
+        self.schema = self._open().schema
+
+    def __arrow_c_schema__(self) -> object:
+        return self.schema.__arrow_c_schema__()
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self._open().__arrow_c_stream__(requested_schema)
+
+
 @contextmanager
 def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
-    """While the block runs, `ROWS_NAME` means these rows on the connection, once: Arrow is read as it comes.
+    """While the block runs, `ROWS_NAME` means these rows on the connection.
 
     Raises LogDamagedError.
     """
@@ -250,7 +267,7 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
         import pyarrow as pa
 
         try:
-            source = pa.ipc.open_stream(rows.data)
+            source = _Rereadable(rows.data)
         except (OSError, pa.ArrowException) as error:
             raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
         duck.register(connection, ROWS_NAME, source)

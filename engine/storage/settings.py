@@ -102,5 +102,5 @@ def give_back(connection: duck.Connection, before: Settings) -> None:
 
 
 def _set(connection: duck.Connection, settings: Iterable[tuple[str, str]]) -> None:
-    for name, value in settings:
-        duck.execute(connection, f"SET SESSION {name} = {quote_string(value)}")
+    if text := ";".join(f"SET SESSION {name} = {quote_string(value)}" for name, value in settings):
+        duck.execute(connection, text)

@@ -48,7 +48,7 @@ class Applier:
         is_primary = bool(key) and key == set(map(folded, table.primary_key))
         self._is_complete = mirrored.generation > 0
         """Whether it was copied, so that a missing row means that it has diverged."""
-        self._can_upsert = is_primary and not table.unique_keys and key >= set(map(folded, table.shard_key))
+        self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
 
     def truncate(self) -> None:
         """Delete all rows."""

@@ -15,10 +15,12 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from ..errors import Error, OperationalError
-from ..storage import duck, interruption, settings, shard
+from ..storage import duck, interruption, shard
 from ..storage.memory_budget import MemoryBudget
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
+from .key_map import KeyMaps
+from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
 from .write_set import UNKNOWN, RowLayout, WriteSet
 
@@ -32,23 +34,22 @@ class Memtable:
 
     def __init__(
         self,
-        instance: duck.Connection,
+        key_maps: KeyMaps,
         number: int,
         applied: Callable[[int], None],
         memory: MemoryBudget,
         *,
         has_log: bool,
     ) -> None:
-        self.cache = RowCache(number, self._query)
+        self.cache = RowCache(number, self._query, key_maps=key_maps)
         self.flushes = 0
         self.was_wanted = False
         """Whether somebody has needed a flush during the latest checkpoint."""
-        self._instance = instance
+        self._key_maps = key_maps
         self._number = number
         self._applied = applied
         self._memory = memory
         self._has_log = has_log
-        self._idle: list[duck.Connection] = []
         self._lock = threading.Lock()
         self._active, self._sequence = WriteSet(), 0
         self._frozen: tuple[WriteSet, int] | None = None
@@ -150,11 +151,6 @@ class Memtable:
                 self._was_tried = False
                 self._frozen, self._active = (self._active, self._sequence), WriteSet()
 
-    def close(self) -> None:
-        """Give the connections up; what is still here is in the WAL."""
-        while self._idle:
-            self._idle.pop().close()
-
     def _write(self, writes: WriteSet, sequence: int) -> None:
         try:
             self._memory.insist(partial(self._commit, writes, sequence))
@@ -172,34 +168,22 @@ class Memtable:
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         number, is_retry, self._was_tried = self._number, self._was_tried, True
-        with interruption.undisturbed(), self._connection() as connection, self.cache.changing(writes):
+        with interruption.undisturbed(), self._key_maps.connect() as connection, self.cache.changing(writes):
             # An interrupt may have come just after the COMMIT of the last attempt.
             if not is_retry or shard.last_applied(connection, number) < sequence:
                 duck.execute(connection, "BEGIN")
-                writes.run(connection, number)
+                keyed = KeyedWrites(self._key_maps, connection)
+                for operation in writes.batched(number):
+                    keyed.apply(operation)
                 shard.note_applied(connection, number, sequence)
                 if not self._has_log:
                     shard.forget_applied(connection, number, sequence)  # No checkpoint does it.
-                duck.execute(connection, "COMMIT")
+                with keyed.committing():
+                    duck.execute(connection, "COMMIT")
 
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:
         return self._memory.run_small(partial(self._read, sql, parameters))
 
     def _read(self, sql: str, parameters: Parameters) -> list[Row]:
-        with self._connection() as connection:
+        with self._key_maps.connect() as connection:
             return duck.rows(connection, sql, parameters)
-
-    @contextmanager
-    def _connection(self) -> Iterator[duck.Connection]:
-        try:
-            connection = self._idle.pop()
-        except IndexError:
-            connection = duck.cursor(self._instance)
-            settings.settle(connection)
-            shard.use(connection, self._number)
-        try:
-            yield connection
-        except BaseException:
-            connection.close()  # That rolls back.
-            raise
-        self._idle.append(connection)

@@ -25,6 +25,7 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
+from .key_map import KeyMaps
 from .write_set import ENTRY_BYTES, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 INEXACT: Row = ("inexact",)
@@ -109,7 +110,10 @@ class RowCache:
         number: int,
         query: Callable[[str, Parameters], list[Row]],
         clock: Callable[[], float] = time.thread_time,
+        *,
+        key_maps: KeyMaps,
     ) -> None:
+        self._key_maps = key_maps
         self.limit_bytes = 1 << 20
         self.size_bytes = self.hits = self.misses = 0
         self.is_checkpointing = False
@@ -249,8 +253,24 @@ class RowCache:
         return run if fits and not any(one and one.block for one in cached) else range(number, number + 1)
 
     def _read_row(self, layout: RowLayout, key: Key) -> Row | None:
-        rows = self._select(_row_sql(layout), layout, key, f"= {key[-1]}" if type(key[-1]) is int else None)
+        epoch, wanted = self._key_maps.epoch, f"= {key[-1]}" if type(key[-1]) is int else None
+        candidates = self._candidates(layout, key)
+        rows = self._select(_row_sql(layout), layout, key, wanted, candidates)
+        if candidates and not self._key_maps.is_unchanged(epoch):
+            rows = self._select(_row_sql(layout), layout, key, wanted)
         return None if not rows else INEXACT if rows[0][-1] else rows[0][:-1]
+
+    def _candidates(self, layout: RowLayout, key: Key) -> str:
+        """Return a relation with the few rows that may have a key; empty if the table is to be scanned."""
+        maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
+        mapped = maps and next((one for one in maps.keys if one.parts == names and one.is_plain), None)
+        if maps is None or mapped is None or not maps.is_large():
+            return ""
+        (hashes,) = self._query(
+            f"SELECT {mapped.hash_of([f'?::{kind}' for _, kind in layout.key])}", list(key)
+        )
+        found = maps.current(mapped).candidates(hashes)
+        return "" if found is None else f"({found.query})"
 
     def _read_pages(self, layout: RowLayout, key: Key, numbers: range) -> dict[Key, _Block]:
         last = len(key) - 1
@@ -269,15 +289,17 @@ class RowCache:
             blocks if page_of(key) in blocks else blocks | self._read_pages(layout, key, range(own, own + 1))
         )
 
-    def _select(self, columns: str, layout: RowLayout, key: Key, wanted: str | None) -> list[Row]:
+    def _select(
+        self, columns: str, layout: RowLayout, key: Key, wanted: str | None, rows: str = ""
+    ) -> list[Row]:
         """A query by key. wanted: the condition on the key's last column, if that is not to be a parameter."""
         conditions, values = [f"{name} = ?::{kind}" for name, kind in layout.key], list(key)
         if wanted is not None:  # DuckDB binds a statement with parameters twice.
             conditions[-1] = f"{layout.key[-1][0]} {wanted}"
             values.pop()
-        if self.is_checkpointing and all(name.lower() != '"rowid"' for name, _ in layout.fields):
+        if self.is_checkpointing and not rows and all(name.lower() != '"rowid"' for name, _ in layout.fields):
             conditions.append("rowid >= 0")  # DuckDB uses an index only for a single condition.
-        sql = f"SELECT {columns} FROM {layout.on(self._number)} WHERE {' AND '.join(conditions)}"
+        sql = f"SELECT {columns} FROM {rows or layout.on(self._number)} WHERE {' AND '.join(conditions)}"
         return self._query(sql, values or None)
 
     def _store(self, page: _Page, key: Key, row: Row | None) -> None:

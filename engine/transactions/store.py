@@ -14,10 +14,12 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager, nullcontext, suppress
+from pathlib import Path
 
-from ..catalog.model import REFERENCE_SHARD
+from ..catalog.model import REFERENCE_SHARD, Catalog
 from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, interruption, shard
+from ..storage.connection_pool import ConnectionPool
 from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
@@ -26,6 +28,8 @@ from ..types import Parameters
 from .commit import ShardMutex
 from .commit_log import CommitLog
 from .failures import REOPEN
+from .key_map import KeyMaps
+from .keyed_writes import KeyedWrites
 from .memtable import Memtable
 from .pinned_parts import PinnedParts
 from .staged_writes import StagedWrites
@@ -65,7 +69,11 @@ class ShardStore:
         staged: StagedWrites,
         supervisor: Supervisor,
         memory: MemoryBudget,
+        catalog: Callable[[], Catalog | None],
+        scratch: Callable[[], Path | None],
     ) -> None:
+        self._catalog = catalog
+        self._scratch = scratch
         self.supervisor = supervisor
         self.number = number
         self.log = log
@@ -97,8 +105,10 @@ class ShardStore:
     def use(self, instance: duck.Connection) -> None:
         """Work with the shard's file as this instance has just attached it: all later commits have to be replayed."""
         self._instance = instance
+        self._pool = ConnectionPool(instance, self.number)
+        self.key_maps = KeyMaps(self.number, self._pool.connect, self._catalog, self._scratch)
         self.memtable = Memtable(
-            instance, self.number, self._note_applied, self.memory, has_log=self.log is not None
+            self.key_maps, self.number, self._note_applied, self.memory, has_log=self.log is not None
         )
         self.pinned = PinnedParts(instance, self.mutex, self.memory)
 
@@ -158,7 +168,7 @@ class ShardStore:
 
     def apply(
         self,
-        connection: duck.Connection,
+        keyed: KeyedWrites,
         sequence: int,
         staged: duck.Connection | None = None,
         tables: Set[TableKey] | None = None,
@@ -174,10 +184,10 @@ class ShardStore:
             return
         try:
             self.memtable.flush()  # Seldom: whoever commits has done it before the log had anything.
-            with interruption.undisturbed(), self.memtable.cache.changing(None, tables):
+            with interruption.undisturbed(), self.memtable.cache.changing(None, tables), keyed.committing():
                 if staged is not None:
                     self._execute(staged, "COMMIT")
-                self._execute(connection, "COMMIT")
+                self._execute(keyed.connection, "COMMIT")
         except Error as error:
             self.supervisor.report(error)
         else:
@@ -243,7 +253,10 @@ class ShardStore:
                     self.memtable.pinned(),
                     nullcontext() if is_exclusive else self.mutex.admitting_write_sets(),
                 ):
-                    duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
+                    try:
+                        duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
+                    finally:
+                        self.key_maps.after_checkpoint()
         except Error as error:
             if error.sqlstate == "40001":
                 return False
@@ -292,7 +305,7 @@ class ShardStore:
     def close(self) -> None:
         """Give up the connections. Raises errors.Error; then DuckDB must write no file any more."""
         self._staged.discard()
-        self.memtable.close()
+        self._pool.close()
         if self.pinned:
             raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:

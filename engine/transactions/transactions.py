@@ -10,10 +10,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
-from ..catalog.model import REFERENCE_SHARD, Table
+from ..catalog.model import REFERENCE_SHARD, Catalog, Table
 from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..sql.isolation import Isolation
@@ -103,6 +104,9 @@ class Transactions:
         self.layout: Callable[[], int] = lambda: 0
         """Gives the number of the layout in force."""
         self.catalog_version: Callable[[], int] = lambda: 0
+        self.catalog: Callable[[], Catalog | None] = lambda: None
+        self.scratch: Callable[[], Path | None] = lambda: None
+        """These give the catalog in force and the directory for key maps. They are set before any shard is added."""
         self.schema_changes = 0
         """How often `note_ddl` was called."""
         self.stores: dict[int, ShardStore] = {}
@@ -151,7 +155,15 @@ class Transactions:
 
         log = None if self.wal is None else self.wal.shard_log(number)
         store = ShardStore(
-            number, log, instance, self._pipeline.new_mutex(), self.staged, self.supervisor, self.memory
+            number,
+            log,
+            instance,
+            self._pipeline.new_mutex(),
+            self.staged,
+            self.supervisor,
+            self.memory,
+            self.catalog,
+            self.scratch,
         )
         self.stores[number] = store
         return store

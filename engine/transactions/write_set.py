@@ -8,7 +8,7 @@ from typing import Any
 
 from ..errors import invariant
 from ..lazy import dataclass
-from ..storage import duck, shard
+from ..storage import shard
 from ..storage.operations import Operation
 from ..storage.row_writes import Field, Key, RowWrites
 from ..types import Row
@@ -97,11 +97,11 @@ class WriteSet:
                 yield Operation(sql, parameters, head=head)
         yield from self.captured
 
-    def run(self, connection: duck.Connection, number: int) -> None:
-        """Make the writes in an open DuckDB transaction on their shard. Raises errors.Error."""
+    def batched(self, number: int) -> Iterator[Operation]:
+        """Yield the few operations that make these writes in DuckDB, on the shard of this number."""
         for table in self.tables.values():
             for sql, parameters in table.writes.batches(table.layout.on(number)):
-                duck.execute(connection, sql, parameters)
+                yield Operation(sql, parameters)
 
     def _table(self, layout: RowLayout) -> TableWrites:
         table = self.tables.get(layout.name)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Set
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError, SerializationError
@@ -17,10 +18,11 @@ from ..sql.target import beginning_of, name_of_target
 from ..storage import duck
 from ..storage.error_monitor import error_monitor
 from ..storage.log import EntryKind
-from ..storage.operations import Operation, apply, decode, encode, joined
+from ..storage.operations import Operation, decode, encode, joined
 from ..storage.row_writes import unmarked
 from ..storage.settings import Settings, deviating
 from ..types import Parameters
+from .keyed_writes import KeyedWrites
 from .staged_writes import roll_back_and_close
 from .write_set import TableKey, WriteSet
 
@@ -73,6 +75,11 @@ class ShardWriter:
         self._keeps = False
         self._errors_before = error_monitor.serial
 
+    @cached_property
+    def keyed(self) -> KeyedWrites:
+        """What every statement that changes existing rows on the connection has to go through."""
+        return KeyedWrites(self.store.key_maps, self.connection)
+
     @property
     def recording(self) -> bool:
         """Whether operations are wanted at all."""
@@ -89,7 +96,7 @@ class ShardWriter:
     def begin(self) -> None:
         """Begin the DuckDB transaction; its snapshot is taken when it first looks at the shard."""
         self.is_open = True  # First: one that is interrupted may have begun.
-        duck.execute(self.connection, "BEGIN")
+        self.keyed.begin()
 
     def execute(self, sql: str, parameters: Parameters = None) -> duck.Connection:
         """Run a statement that is deterministic, and record it. Raises errors.Error."""
@@ -105,6 +112,7 @@ class ShardWriter:
     def record(self, operation: Operation) -> None:
         """Note what was run on the connection. Raises errors.Error if the log cannot take it."""
         self.changed = True
+        self.keyed.note(operation)
         if not self.recording:
             return
         sql = unmarked(operation.sql)
@@ -152,7 +160,7 @@ class ShardWriter:
     def rebuild(self, own: Settings) -> None:
         """Make the transaction's changes again on its new snapshot. own: the connection's. Raises errors.Error."""
         for operation in joined(self.operations()):
-            apply(self.connection, operation, own)
+            self.keyed.apply(operation, own)
 
     def mark(self) -> int:
         """A point to which `forget_since` can go back: from now on operations stay in memory until the commit."""
@@ -187,7 +195,7 @@ class ShardWriter:
         if self.rows:
             self.store.keep(self.rows, sequence)
         else:
-            self.store.apply(self.connection, sequence, self.staged, self.tables)
+            self.store.apply(self.keyed, sequence, self.staged, self.tables)
         if self.on_applied is not None:
             self.on_applied()
 
@@ -209,6 +217,7 @@ class ShardWriter:
         try:
             with self.store.memory.reserve():  # DuckDB invalidates itself if it cannot read the undo log.
                 duck.clean_up(self.connection, "ROLLBACK")
+            self.keyed.rolled_back()
         except Error as error:
             if error.sqlstate != "25P01" and self.store.supervisor.generation == self._generation:
                 raise

@@ -30,7 +30,7 @@ from ...running.defining.shard_changes import settled_in_standby
 from ...running.defining.tables import replacement
 from ...shards.definitions import is_on, last_change
 from ...shards.followed import begin_following, followed, note_followed
-from ...storage.operations import Operation, apply, expanded, joined
+from ...storage.operations import Operation, expanded, joined
 from ...testing import crashpoints
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
@@ -290,7 +290,7 @@ class Applier:
             one for logged in joined(operations) for one in expanded(writer.connection, logged)
         ):
             self._check()
-            apply(writer.connection, operation, settings)
+            writer.keyed.apply(operation, settings)
             writer.record(replace(operation, head=0))  # It is joined enough.
             size_bytes += _size_bytes(operation)
             if size_bytes >= LARGE_BYTES:

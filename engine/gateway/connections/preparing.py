@@ -16,7 +16,7 @@ from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
 from ...groups.names import PREFIX
 from ...storage import interruption
-from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, apply, decode, joined
+from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, joined
 from ...transactions import prepared as stored
 from ...transactions.pinned_parts import Bodies
 from ...transactions.prepared import Head, Owner, Prepared
@@ -196,7 +196,7 @@ class Preparing:
             for operation in [*joined(operations), *captured] if head.references else operations:
                 interruption.check()
                 if number in unstaged:
-                    apply(writers[number].connection, operation, settings)
+                    writers[number].keyed.apply(operation, settings)
                 if not by_reference or operation.sql == CAPTURED:
                     writers[number].record(operation)
 

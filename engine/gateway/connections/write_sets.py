@@ -41,7 +41,9 @@ class SessionWriteSets:
         """The rows as a writer sees them, until the next spill or its next snapshot."""
         known = self._caches.get(writer.number)
         if known is None or known[0] != writer.base:
-            cache = RowCache(writer.number, partial(duck.rows, writer.connection))
+            cache = RowCache(
+                writer.number, partial(duck.rows, writer.connection), key_maps=writer.store.key_maps
+            )
             known = self._caches[writer.number] = writer.base, cache
         return known[1]
 
@@ -56,7 +58,8 @@ class SessionWriteSets:
         write_sets, transaction.write_sets = transaction.write_sets, {}
         with self._transactions.atomic(sorted(write_sets), is_certain=True) as writers:
             for number, writes in write_sets.items():
-                writes.run(writers[number].connection, number)
+                for operation in writes.batched(number):
+                    writers[number].keyed.apply(operation)
                 writers[number].record_rows(writes)
 
     def spill_if_large(self, number: int) -> None:

@@ -12,17 +12,16 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.model import KeyKind, Table
 from ...constraints.kept import Key, key_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.columns import Insertable, insertable_columns
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...participants.unique_checks import keys_on_shards
+from ...participants.upserts import Resolution, merge_sql, replacing, same_key
 from ...results.result import Result
-from ...shards.definitions import keys_of
-from ...sql.change import without_schema
-from ...sql.constraints import with_columns
 from ...sql.determinism import is_replayable_expression
 from ...sql.insert import ConflictUpdate, InsertParts, parse_conflict
 from ...sql.lexer import significant
@@ -82,12 +81,7 @@ def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unstea
 
 def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
     """INSERT OR REPLACE as the ON CONFLICT that it means. columns: the table's. key: those of its one unique key."""
-    unique = {name.lower() for name in key}
-    sets = ", ".join(
-        f"{quote_identifier(name)} = excluded.{quote_identifier(name)}"
-        for name in parts.columns or [one.column.name for one in columns]
-        if name.lower() not in unique
-    )
+    sets = replacing(parts.columns or [one.column.name for one in columns], key)
     action = f"UPDATE SET {sets}" if sets else "NOTHING"
     return replace(parts, verb="INSERT INTO", tail=f"ON CONFLICT DO {action} {parts.tail}")
 
@@ -126,7 +120,10 @@ def run_conflict(
         conflict = replace(conflict, returning=f"{conflict.returning}, {mark}")
     with at_position(None):
         keep_first(connections.gateway, [target], rows)
-        sql = _as_merge(table, columns, parts, conflict, target, rows)
+        on = same_key(table, parts.alias or table.name, target.parts, target.condition, target.exactly)
+        names = [quote_identifier(one.column.name) for one in columns]
+        resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)
+        sql = merge_sql(table, parts, names, rows, on, resolution)
         result = run_merge(gateway, connections, table, sql, parameters_in(sql, parameters))
         tag = f"INSERT 0 {result.rowcount}"
         if not conflict.returning:
@@ -157,46 +154,6 @@ def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tupl
     return constraints[0] if len(constraints) == 1 else ()
 
 
-def _as_merge(
-    table: Table,
-    columns: Sequence[Insertable],
-    parts: InsertParts,
-    conflict: ConflictUpdate,
-    target: Key,
-    rows: str,
-) -> str:
-    """ON CONFLICT DO UPDATE of the shard key as the MERGE that it means: a row may move to another shard.
-
-    The new row is one column, `excluded`, so that a bare name means a column of the target.
-    """
-    alias = quote_identifier(parts.alias or table.name)
-    old, new = (
-        {one.name.lower(): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
-        for side in (alias, "excluded")
-    )
-    terms = [
-        " = ".join(target.exactly(at, with_columns(part, side)) for side in (old, new))
-        for at, part in enumerate(target.parts)
-    ]
-    on = " AND ".join(
-        terms + [with_columns(target.condition, side) for side in (old, new) if target.condition]
-    )
-    listed = ", ".join(quote_identifier(one.column.name) for one in columns)
-    values = ", ".join(f"excluded.{quote_identifier(one.column.name)}" for one in columns)
-    condition = f" AND ({conflict.condition}\n)" if conflict.condition else ""
-    returning = f" RETURNING {conflict.returning}" if conflict.returning else ""
-    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
-    clauses = (
-        f"WHEN MATCHED{condition} THEN UPDATE SET {conflict.sets}"
-        f" WHEN NOT MATCHED THEN INSERT ({listed}) VALUES ({values}){returning}"
-    )
-    return (
-        f"{parts.prefix}MERGE INTO {name} AS {alias}"
-        f' USING (SELECT excluded FROM {rows} AS excluded) AS "duckraft new" ON {on}'
-        f" {without_schema(clauses, table.schema, table.name)}"
-    )
-
-
 def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
     """The columns of the table's one unique constraint. Raises ProgrammingError if it has none or several."""
     found = _unique_constraints(gateway, table)
@@ -211,5 +168,4 @@ def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
 
 def _unique_constraints(gateway: Gateway, table: Table) -> list[tuple[str, ...]]:
     """The columns of each unique constraint."""
-    with gateway.asking(about_rows=False) as connection:
-        return keys_of(connection, table)
+    return [key.columns for key in keys_on_shards(gateway, table) if key.kind is not KeyKind.INDEX]

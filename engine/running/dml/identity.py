@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...catalog.model import Table
+from ...catalog.model import KeyKind, Table
 from ...gateway.collations import Collations
 from ...gateway.columns import equal_is_same
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...participants.interface import ROW
-from ...shards.definitions import keys_of
+from ...participants.unique_checks import keys_on_shards
 from ...types import Column, quote_identifier
 
 SEEN = '"duckraft seen"'
@@ -52,8 +52,7 @@ class Identity:
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
     """How rows of a table are told apart. insertable: its columns without the generated ones."""
-    with gateway.asking(about_rows=False) as connection:
-        keys = keys_of(connection, table, ["PRIMARY KEY"])
+    keys = [key.columns for key in keys_on_shards(gateway, table) if key.kind is KeyKind.PRIMARY]
     collated = Collations(gateway.asking).has(table)
     key = set(keys[0]) if keys else set()
     columns = tuple(column for column in insertable if column.name in key)

@@ -23,6 +23,7 @@ from ...gateway.gateway import Gateway
 from ...participants.interface import combined
 from ...participants.lookup import participant_of
 from ...participants.statements import run_whole
+from ...participants.upserts import listed_values
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...results.result import Result
@@ -214,7 +215,7 @@ def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) ->
     """An INSERT of a VALUES list, parsed, if a shard can run it by itself as long as all rows are its own."""
     if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
         return None
-    if kept_conflict(gateway, table, parts):
+    if kept_conflict(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
         return None
     analysis = analyse(sql, gateway.placed)
     if analysis is None or len(analysis.refs) != 1 or analysis.others:

@@ -19,8 +19,9 @@ from ....gateway.composed import Composed
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....participants.interface import Participant
+from ....participants.unique_checks import keys_on_shards
 from ....shards.binding import view_name
-from ....shards.definitions import constraint_called, unique_indexes, unique_keys
+from ....shards.definitions import Constraint, constraint_called
 from ....shards.elsewhere import empty_table
 from ....shards.names import user_table
 from ....sql.change import without_schema
@@ -43,7 +44,7 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
 
     Raises ProgrammingError.
     """
-    if not parts.resolves or not (table.unique_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
+    if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
     uniques = gateway.shared(KeptKeys).of(table).uniques
     lexemes = significant(parts.tail)
@@ -67,8 +68,9 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
         )
     keys = [one.key for one in found]
     if not named:
-        with gateway.asking(about_rows=False) as connection:
-            keys += [key_of(gateway, table, key) for key in unique_keys(connection, table) if all(key)]
+        keys += [
+            key_of(gateway, table, key.columns) for key in keys_on_shards(gateway, table) if all(key.columns)
+        ]
     if len(keys) > 1 and not parts.ignores:
         raise ProgrammingError(
             "Conflict target has to be provided for a DO UPDATE operation when the table has multiple"
@@ -86,7 +88,7 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
     table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
-    if parts is None or table is None or not kept_conflict(gateway, table, parts):
+    if parts is None or table is None or not (kept_conflict(gateway, table, parts) or table.local_keys):
         return sql
     name = empty_table(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
@@ -149,19 +151,21 @@ def _returning(parts: InsertParts) -> str:
 
 
 def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
-    """A key that DuckDB keeps, and that its ON CONFLICT cannot name. Raises ProgrammingError."""
-    with gateway.asking(about_rows=False) as connection:
-        found = constraint_called(connection, table, name)
+    """Return the local key of this name. Raises ProgrammingError."""
+    found: UniqueKey | Constraint | None = next(
+        (one for one in table.local_keys if one.name.lower() == name.lower()), None
+    )
+    if found is None:
+        with gateway.asking(about_rows=False) as connection:
+            found = constraint_called(connection, table, name)
     if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE"):
         raise ProgrammingError(f'table "{table.name}" has no unique constraint "{name}"', sqlstate="42704")
     return key_of(gateway, table, found.columns)
 
 
 def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
-    """Returns the unique index on expressions that DuckDB keeps for a target. Raises ProgrammingError."""
-    with gateway.asking(about_rows=False) as connection:
-        keys = unique_indexes(connection, table)
-    for key in keys:
+    """Return the local key on expressions that a target names. Raises ProgrammingError."""
+    for key in keys_on_shards(gateway, table):
         if _is_meant(table, key, target):
             return unique_of(gateway, table, key).key
     raise ProgrammingError(

@@ -44,7 +44,7 @@ def narrowed(
 
     Raises errors.Error.
     """
-    if len(targets) != 1 or not targets[0].table.kept_keys:
+    if len(targets) != 1 or not (targets[0].table.global_keys or targets[0].table.foreign_keys):
         return targets
     (target,) = targets
     finder = Finder(context.gateway, context.connections)
@@ -117,7 +117,7 @@ def _in_conflict(
 
 
 def _of_change(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
-    planned = planned_change(finder.gateway, sql, parameters) if target.table.unique_keys else None
+    planned = planned_change(finder.gateway, sql, parameters) if target.table.global_keys else None
     if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
         return target
     key, comparisons = planned.by_unique

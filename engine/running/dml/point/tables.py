@@ -8,12 +8,13 @@ from typing import Any
 from sqlglot import exp
 
 from ....catalog.capture import capture_of
-from ....catalog.model import Table
+from ....catalog.model import KeyKind, Table
 from ....errors import NoShardError
 from ....gateway.columns import described_columns
 from ....gateway.connections.locked_rows import PinnedKey
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
+from ....participants.unique_checks import keys_on_shards
 from ....planner.parsing import parse
 from ....sharding import CANNOT_TELL
 from ....sharding.key_types import KeyType
@@ -88,14 +89,14 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     with gateway.asking(about_rows=False) as connection:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
         nullable, text = nullable_columns(connection, table), text_of(connection, table) or ""
-    key = [folded(name) for one in constraints if one.kind == "PRIMARY KEY" for name in one.columns]
+    keys = keys_on_shards(gateway, table)
+    key = [folded(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
     held = {folded(one.name): one for one in table.columns if cast_to(type_name(one.type))}
     shard_key = [folded(name) for name in table.shard_key]
     obstacles = {
         "a generated column": described.generated,
         "a collation": " COLLATE " in text,
-        "a UNIQUE constraint on its shards": any(one.kind == "UNIQUE" for one in constraints)
-        or any(one.is_unique for one in indexes),
+        "a UNIQUE constraint on its shards": any(one.kind is not KeyKind.PRIMARY for one in keys),
         "a legacy foreign key": any(one.kind == "FOREIGN KEY" for one in constraints)
         or gateway.shared(WriteTargets).related(table),
         "an index on an expression": any("" in indexed_columns(one.sql) for one in indexes),

@@ -15,7 +15,7 @@ from ....gateway.connections.table_locks import Uses
 from ....resharding.steps import Scope
 from ....shards.names import shard_table, table_on
 from ....storage import duck, settings
-from ....storage.operations import Operation, apply
+from ....storage.operations import Operation
 from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
 from ....transactions.prepared import ON_MOST_NODES
 from ....types import quote_identifier
@@ -270,7 +270,7 @@ def run_on(
     """Run operations, each in its file, as the log will. Raises errors.Error."""
     deviating = context.connections.transactions.deviating()
     for file, operation in operations:
-        apply(writers[file].connection, operation, deviating)
+        writers[file].keyed.apply(operation, deviating)
         writers[file].record(operation)
 
 

@@ -1,0 +1,38 @@
+"""Reusable connections to one shard, for work that belongs to no session."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from . import duck, settings, shard
+
+
+class ConnectionPool:
+    """Its connections have the settings with which the WAL is replayed. It is safe for threads."""
+
+    def __init__(self, instance: duck.Connection, number: int) -> None:
+        self._instance = instance
+        self._number = number
+        self._idle: list[duck.Connection] = []
+
+    @contextmanager
+    def connect(self) -> Iterator[duck.Connection]:
+        """Lend a connection. An exception closes it, which rolls its transaction back. Raises errors.Error."""
+        try:
+            connection = self._idle.pop()
+        except IndexError:
+            connection = duck.cursor(self._instance)
+            settings.settle(connection)
+            shard.use(connection, self._number)
+        try:
+            yield connection
+        except BaseException:
+            connection.close()
+            raise
+        self._idle.append(connection)
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().close()

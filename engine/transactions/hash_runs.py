@@ -1,0 +1,118 @@
+"""An immutable multimap from 64-bit hashes to rowids, as sorted runs of eight bytes a row.
+
+A run belongs to one *segment* of 2²² consecutive rowids. Each of its words has the upper 42 bits of a hash and the
+rowid's offset in the segment. Among 25 million rows, one lookup in 170,000 therefore finds a row with another hash.
+Large runs are memory-mapped from unnamed scratch files, so the operating system can evict them.
+"""
+
+from __future__ import annotations
+
+import mmap
+import tempfile
+from collections.abc import Container, Mapping
+from contextlib import suppress
+from dataclasses import field
+from pathlib import Path
+from typing import TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+
+from ..lazy import dataclass
+
+Words: TypeAlias = NDArray[np.uint64]
+
+SEGMENT_BITS = 22
+NONE: Words = np.empty(0, np.uint64)
+_OFFSET = np.uint64((1 << SEGMENT_BITS) - 1)
+_MAPPED_ROWS = 1 << 20
+"""Shorter runs stay on the heap, because every mapping holds a file descriptor."""
+_MERGED_ROWS = 4096
+_GROWTH = 4
+"""A run is merged into its predecessor unless that is longer than `_MERGED_ROWS` and so many times its own length."""
+
+
+@dataclass(frozen=True, slots=True)
+class HashRuns:
+    """The runs of each segment, longest first."""
+
+    segments: Mapping[int, tuple[Words, ...]] = field(default_factory=dict)
+
+    def with_rows(self, hashes: Words, rowids: Words, scratch: Path | None) -> HashRuns:
+        """Return these runs with more rows."""
+        segments, numbers = dict(self.segments), rowids >> np.uint64(SEGMENT_BITS)
+        words = hashes & ~_OFFSET | rowids & _OFFSET
+        while len(words):
+            number, is_inside = int(numbers[0]), numbers == numbers[0]
+            runs, run = list(segments.get(number, ())), np.sort(words[is_inside])
+            while runs and len(runs[-1]) <= max(_GROWTH * len(run), _MERGED_ROWS):
+                run = np.concatenate([runs.pop(), run])
+                run.sort(kind="stable")  # This merges two sorted parts in linear time.
+            segments[number] = (*runs, _stored(run, scratch))
+            words, numbers = words[~is_inside], numbers[~is_inside]
+        return HashRuns(segments)
+
+    def only(self, numbers: Container[int]) -> HashRuns:
+        """Return the runs of some segments."""
+        return HashRuns({number: runs for number, runs in self.segments.items() if number in numbers})
+
+    def rowids(self, hashes: Words, limit: int) -> list[int] | None:
+        """Return the rowids that may have one of the hashes, or None if there are more than `limit`."""
+        lowest, found = np.sort(hashes & ~_OFFSET), set[int]()
+        for number, runs in self.segments.items():
+            for run in runs:
+                hits = lowest[_has(run, lowest)]
+                for start, end in zip(
+                    run.searchsorted(hits), run.searchsorted(hits | _OFFSET, "right"), strict=True
+                ):
+                    offsets = run[start : min(end, start + limit + 1)] & _OFFSET
+                    found.update((offsets + np.uint64(number << SEGMENT_BITS)).tolist())
+                    if len(found) > limit:
+                        return None
+        return sorted(found)
+
+    def may_have(self, hashes: Words) -> NDArray[np.bool_]:
+        """Return for each hash whether a row may have it. Sorted hashes take a fraction of the time."""
+        lowest, found = hashes & ~_OFFSET, np.zeros(len(hashes), np.bool_)
+        for runs in self.segments.values():
+            for run in runs:
+                found |= _has(run, lowest)
+        return found
+
+    def count_missing(self, hashes: Words, rowids: Words) -> int:
+        """Return how many of these rows have no entry."""
+        words, numbers, missing = hashes & ~_OFFSET | rowids & _OFFSET, rowids >> np.uint64(SEGMENT_BITS), 0
+        for number in np.unique(numbers).tolist():
+            wanted = np.sort(words[numbers == number])
+            for run in self.segments.get(number, ()):
+                wanted = wanted[~contains(run, wanted)]
+            missing += len(wanted)
+        return missing
+
+
+def contains(ascending: Words, values: Words) -> NDArray[np.bool_]:
+    """Return for each value whether a sorted array has it."""
+    if not len(ascending):
+        return np.zeros(len(values), np.bool_)
+    found: NDArray[np.bool_] = ascending.take(ascending.searchsorted(values), mode="clip") == values
+    return found
+
+
+def repeated(ascending: Words) -> Words:
+    """Return the values that a sorted array has more than once."""
+    found: Words = ascending[1:][ascending[1:] == ascending[:-1]]
+    return found
+
+
+def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
+    return (run.take(run.searchsorted(lowest), mode="clip") ^ lowest) <= _OFFSET
+
+
+def _stored(run: Words, scratch: Path | None) -> Words:
+    if len(run) >= _MAPPED_ROWS:
+        # A full disk must not stop the DELETE that would make room, so the run then stays on the heap.
+        with suppress(OSError), tempfile.TemporaryFile(dir=scratch) as file:
+            file.write(run.data)
+            file.flush()
+            return np.frombuffer(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ), np.uint64)
+    return run

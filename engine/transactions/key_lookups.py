@@ -1,0 +1,56 @@
+"""From the equalities of a statement to the hashes that a key map is asked for.
+
+A map finds identical values. SQL's `=` may also match others, under a collation or when it casts the column, and then
+no map is used.
+"""
+
+from __future__ import annotations
+
+from itertools import product
+from math import prod
+
+from ..sql.equalities import Equalities
+from ..sql.parameters import parameters_in
+from ..storage import duck
+from ..types import INTEGER_TYPES, Parameters, quote_string
+from .key_map import LISTED_ROWIDS, TableMaps
+from .mapped_keys import MappedKey
+
+_MOST_JOINED = 1 << 14
+
+
+def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
+    """Return a key of which the equalities leave few values. Raises errors.Error."""
+    for key in maps.keys:
+        if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= LISTED_ROWIDS:
+            return None if "VARCHAR" in key.types and maps.is_collated else key
+    return None
+
+
+def wanted_hashes(
+    connection: duck.Connection, key: MappedKey, equal: Equalities, parameters: Parameters, source: str = ""
+) -> list[int] | None:
+    """Return the hashes of those values, or None if they are many or others may match. Raises errors.Error.
+
+    connection: has the statement's settings. source: the relation whose columns the values may be.
+    """
+    hashes = (
+        f"CASE WHEN {' AND '.join(map(_is_exact, values, key.types))} THEN {key.hash_of(values)} END"
+        for values in product(*(equal[name] for name in key.columns))
+    )
+    query = f"SELECT {', '.join(hashes)}" + (f" FROM {source} LIMIT {_MOST_JOINED}" if source else "")
+    found = [value for row in duck.rows(connection, query, parameters_in(query, parameters)) for value in row]
+    return None if None in found or len(found) >= _MOST_JOINED else found
+
+
+def _is_exact(value: str, kind: str) -> str:
+    """Return SQL for whether a column of this type equals a value only if it is that value, cast to the type."""
+    kinds = {kind} if kind == "JSON" else {kind, "VARCHAR"}
+    if kind in INTEGER_TYPES and kind != "UHUGEINT":
+        kinds |= {"SMALLINT", "INTEGER", "BIGINT"}
+    is_typed = f"system.main.typeof({value}) IN ({', '.join(map(quote_string, sorted(kinds)))})"
+    return (
+        f"{is_typed} AND system.main.current_setting('default_collation') = ''"
+        if kind == "VARCHAR"
+        else is_typed
+    )

@@ -1,0 +1,305 @@
+"""Key maps: which rows of a shard may have a value of a key. They take the place of DuckDB's in-memory index.
+
+A map is derived from the rows when a lookup first needs it, and is never logged, replicated or backed up. It *covers*
+the rowids below some number, and only ever narrows a scan: the caller reads the candidates and all uncovered rows, and
+compares the key itself. Entries of deleted rows therefore do no harm, but a missing entry would be a silent duplicate.
+Four rules prevent that:
+
+1. DuckDB's vacuum is off, so a live row keeps its rowid, and commits append in the order of rowids.
+2. An update of a mapped column deletes the row and inserts it again (`keyed_writes.py`).
+3. A checkpoint frees the rowids of a deleted tail for reuse, so `after_checkpoint` uncovers them before any write.
+4. DDL on a table drops its maps.
+
+A map may lack rows that were deleted before it was extended. It does not serve older snapshots, except for rows that
+the reader has locked. All classes are safe for threads, and their methods raise errors.Error.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..catalog.model import Catalog, Definition, Table
+from ..errors import Error, invariant
+from ..lazy import dataclass
+from ..storage import duck, shard
+from ..types import quote_string
+from .mapped_keys import MappedKey, hashed_rows, mapped_keys
+from .write_set import TableKey
+
+if TYPE_CHECKING:
+    from .hash_runs import HashRuns, Words
+
+SMALL_ROWS = 8192
+"""DuckDB scans a key of so many rows in about the time in which it fetches one row by its rowid."""
+VERIFY = False
+"""A test mode, in which every use of a map first compares it with a scan."""
+LISTED_ROWIDS = 64
+"""DuckDB skips vectors by a list of up to so many rowids. For more, a semi-join is faster."""
+_BRANCHES = 3
+_RECOUNT_ASKS = 64
+
+Connect = Callable[[], AbstractContextManager[duck.Connection]]
+
+
+@dataclass(frozen=True, slots=True)
+class Candidates:
+    """The rows of a shard table that may have some values: these rowids, and all from `covered` on."""
+
+    table: str
+    rowids: list[int]
+    covered: int
+
+    def condition(self, rowid: str = "rowid") -> str:
+        """Return them as a condition on the table, which has a subquery if they exceed `LISTED_ROWIDS`."""
+        listed, uncovered = ", ".join(map(str, self.rowids)), f"{rowid} >= {self.covered}"
+        if len(self.rowids) > LISTED_ROWIDS:
+            tail = f"SELECT rowid FROM {self.table} WHERE rowid >= {self.covered}"
+            return f"{rowid} IN (SELECT unnest(CAST('[{listed}]' AS BIGINT[])) UNION ALL {tail})"
+        # DuckDB would turn a list of one rowid into a filter that reads its whole row group.
+        return f"({rowid} IN ({listed}, -2) OR {uncovered})" if listed else uncovered
+
+    @property
+    def query(self) -> str:
+        """A query for them."""
+        if len(self.rowids) > _BRANCHES:
+            return f"SELECT * FROM {self.table} WHERE {self.condition()}"
+        conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
+        return " UNION ALL ".join(f"SELECT * FROM {self.table} WHERE rowid {one}" for one in conditions)
+
+
+@dataclass(frozen=True, slots=True)
+class KeyMap:
+    """One state of a map: every live row of the table below `covered` that has a value is in `runs`."""
+
+    table: str
+    runs: HashRuns
+    covered: int
+
+    def candidates(self, hashes: Words | Collection[int]) -> Candidates | None:
+        """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""
+        import numpy as np
+
+        rowids = self.runs.rowids(np.asarray(hashes, np.uint64), max(self.covered // SMALL_ROWS, _BRANCHES))
+        if rowids is None:
+            return None
+        return Candidates(self.table, [rowid for rowid in rowids if rowid < self.covered], self.covered)
+
+
+class TableMaps:
+    """The maps of one table on one shard. name: that of the shard table, in full."""
+
+    def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
+        self.name = shard.qualified(number, table.schema, table.name)
+        self._place = shard.alias(number), table.schema, table.name
+        self.keys = keys
+        self._owner = owner
+        self._locks = {key: threading.Lock() for key in keys}
+        self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
+        """Each map, after the number of the shard's commits that it includes."""
+        self._is_large = False
+        self._counted_at = (-1, -1)
+        self._asks = 0
+
+    def is_large(self) -> bool:
+        """Return whether a lookup is likely to be faster with a map than without."""
+        owner, (commits, loads) = self._owner, self._counted_at
+        self._asks += 1
+        is_due = loads != owner.loads or (
+            commits != owner.commits and self._asks >= min(_RECOUNT_ASKS, SMALL_ROWS)
+        )
+        if is_due and not self._is_large:
+            self._counted_at, self._asks = (owner.commits, owner.loads), 0
+            self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}")
+        return self._is_large
+
+    @cached_property
+    def is_collated(self) -> bool:
+        """Whether SQL may take different strings of a column for equal."""
+        parts = " AND ".join(
+            f"{column} = {quote_string(part)}"
+            for column, part in zip(("database_name", "schema_name", "table_name"), self._place, strict=True)
+        )
+        return not self._rows(
+            f"SELECT 1 FROM system.main.duckdb_tables() WHERE {parts} AND sql NOT LIKE '%COLLATE%'"
+        )
+
+    @cached_property
+    def _words(self) -> set[str]:
+        return {word for key in self.keys for word in key.words}
+
+    def uses(self, columns: Collection[str]) -> bool:
+        """Return whether a key names one of these columns. Their names are folded."""
+        return not self._words.isdisjoint(columns)
+
+    @cached_property
+    def has_generated_key(self) -> bool:
+        """Whether a key names a generated column, and so may depend on any other."""
+        with self._owner.connect() as connection:
+            generated = shard.generated_columns(
+                connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
+            )
+        return self.uses([name.lower() for name in generated])
+
+    def current(self, key: MappedKey) -> KeyMap:
+        """Return the map of a key with all rows that DuckDB has committed so far. The memtable is not included."""
+        from .hash_runs import HashRuns
+
+        with self._locks[key]:
+            commits = self._owner.commits
+            included, known = self._maps.get(key) or (-1, KeyMap(self.name, HashRuns(), 0))
+            if included != commits:
+                runs, covered = known.runs, known.covered
+                with self._owner.connect() as connection:
+                    for hashes, rowids, end in hashed_rows(connection, self.name, key, known.covered):
+                        runs, covered = (
+                            runs.with_rows(hashes, rowids, self._owner.scratch()),
+                            max(covered, end),
+                        )
+                known = KeyMap(self.name, runs, covered)
+                self._maps[key] = commits, known
+                self._is_large |= covered > SMALL_ROWS
+        if VERIFY:
+            invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
+        return known
+
+    def count_missing(self, key: MappedKey) -> int:
+        """Scan the table, and return how many covered rows the map of a key lacks; 0 if it was not built."""
+        epoch, missing = self._owner.epoch, 0
+        if (built := self._maps.get(key)) is None:
+            return 0
+        with self._owner.connect() as connection:
+            for hashes, rowids, _ in hashed_rows(connection, self.name, key, 0):
+                is_covered = rowids < built[1].covered
+                missing += built[1].runs.count_missing(hashes[is_covered], rowids[is_covered])
+        return missing if self._owner.is_unchanged(epoch) else 0
+
+    def trim(self) -> bool:
+        """Uncover a deleted tail, and drop the segments without a live row. Return whether a tail was uncovered."""
+        from .hash_runs import SEGMENT_BITS as BITS
+
+        has_uncovered = False
+        for key, lock in self._locks.items():
+            with lock:
+                if key not in self._maps:
+                    continue
+                known = self._maps[key][1]
+                covered = known.covered
+                if covered and not self._has_row(f"rowid >= {covered - 1}"):
+                    covered = self._rows(f"SELECT coalesce(system.main.max(rowid) + 1, 0) FROM {self.name}")[
+                        0
+                    ][0]
+                    has_uncovered = True
+                live = [
+                    one
+                    for one in known.runs.segments
+                    if self._has_row(f"rowid >= {one << BITS} AND rowid < {one + 1 << BITS}")
+                ]
+                self._maps[key] = -1, KeyMap(self.name, known.runs.only(live), covered)
+        return has_uncovered
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether a map is built or being built."""
+        return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)
+
+    def clear(self) -> None:
+        """Drop the maps, which the next lookups build again."""
+        for key, lock in self._locks.items():
+            with lock:
+                self._maps.pop(key, None)
+
+    def _has_row(self, condition: str) -> bool:
+        return bool(self._rows(f"SELECT 1 FROM {self.name} WHERE {condition} LIMIT 1"))
+
+    def _rows(self, query: str) -> list[tuple[int, ...]]:
+        with self._owner.connect() as connection:
+            return duck.rows(connection, query)
+
+
+class KeyMaps:
+    """All maps of one shard. connect: lends a connection that is in no transaction.
+
+    commits: counts DuckDB's commits on the shard. loads: counts those of them that may have added many rows.
+    epoch: changes whenever rowids get another meaning, and is odd meanwhile.
+    """
+
+    def __init__(
+        self,
+        number: int,
+        connect: Connect,
+        catalog: Callable[[], Catalog | None],
+        scratch: Callable[[], Path | None],
+    ) -> None:
+        self.connect = connect
+        self.scratch = scratch
+        self.catalog = catalog
+        self.commits = self.loads = self.epoch = 0
+        self._number = number
+        self._lock = threading.Lock()
+        self._tables: dict[TableKey, tuple[Table, tuple[Definition, ...], TableMaps | None]] = {}
+
+    def of(self, name: TableKey) -> TableMaps | None:
+        """Return the maps of a table of the catalog in force, or None if it can have none on this shard."""
+        with self._lock:
+            catalog = self.catalog()
+            table = None if catalog is None else catalog.tables.get(name)
+            known, definitions, maps = self._tables.pop(name, (None, (), None))
+            if catalog is None or table is None or self._number not in table.placements:
+                return None
+            if known is not table or definitions is not catalog.definitions:
+                keys = mapped_keys(table)
+                # An expression or a generated column may call a macro that was replaced.
+                is_redefined = may_compute_keys(table) and _macros(definitions) != _macros(
+                    catalog.definitions
+                )
+                if maps is None or maps.keys != keys or is_redefined:
+                    self.epoch += 2 * (maps is not None)
+                    maps = TableMaps(self, self._number, table, keys) if keys else None
+            self._tables[name] = table, catalog.definitions, maps
+            return maps
+
+    def is_unchanged(self, epoch: int) -> bool:
+        """Return whether the candidates that were found since this epoch was read still mean the same rows."""
+        return epoch == self.epoch and epoch % 2 == 0
+
+    @contextmanager
+    def committing(self, redefined: Collection[str] = (), *, is_load: bool = False) -> Iterator[None]:
+        """Surround every commit of DuckDB on the shard. redefined: the folded, bare names of the tables of its DDL."""
+        with self._lock:
+            self.epoch += bool(redefined)
+        try:
+            yield
+        finally:
+            with self._lock:
+                if redefined:
+                    self._tables = {key: one for key, one in self._tables.items() if key[1] not in redefined}
+                    self.epoch += 1
+                self.commits += 1
+                self.loads += is_load
+
+    def after_checkpoint(self) -> None:
+        """Adapt the maps to a checkpoint, before the shard takes its next write. This never raises."""
+        with self._lock:
+            used = [maps for *_, maps in self._tables.values() if maps is not None and maps.is_in_use]
+        for maps in used:
+            try:
+                has_uncovered = maps.trim()
+            except Error:
+                maps.clear()
+                has_uncovered = True
+            with self._lock:
+                self.epoch += 2 * has_uncovered
+
+
+def _macros(definitions: Collection[Definition]) -> list[Definition]:
+    return [one for one in definitions if one.kind in ("MACRO", "TYPE")]
+
+
+def may_compute_keys(table: Table) -> bool:
+    """Return whether a table has indexes: only these, unlike constraints, can use expressions or generated columns."""
+    return bool(table.indexes) or any(key.kind == "INDEX" for key in table.unique_keys)

@@ -1,0 +1,202 @@
+"""How one DuckDB transaction writes to a shard that has key maps. Every write to a live shard goes through here.
+
+An update of a mapped column runs as a delete and an insert, so that the row gets a rowid which no map covers. A write
+that names its rows by a key reads only the candidates. Neither is logged, because rowids differ between replicas.
+The caller has locked the rows, or is the shard's only writer, so the latest map also holds for its snapshot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from ..errors import Error
+from ..lazy import dataclass, regex
+from ..sql.change import Action, ChangeParts, Match, parse_change
+from ..sql.equalities import equalities
+from ..sql.fingerprint import number_parameters
+from ..sql.insert import parse_conflict, parse_insert
+from ..sql.reader import Reader
+from ..sql.target import name_of_target
+from ..storage import duck, operations
+from ..storage.operations import Operation
+from ..storage.settings import Settings
+from ..types import Parameters, quote_identifier
+from .key_lookups import key_for, wanted_hashes
+from .key_map import LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
+from .mapped_keys import MappedKey, hashed_rows
+from .write_set import TableKey
+
+if TYPE_CHECKING:
+    from .hash_runs import HashRuns, Words
+
+_MAY_CHANGE_ROWS = regex(r"(?i)\b(?:update|delete|merge|replace)\b")
+_DML = regex(r"(?i)\s*(?:insert|update|delete|merge|with|captured)\b")
+_OWN_SOURCE = regex(r'AS "duckraft \w+"$')
+"""The relations that duckraft joins to a target can be read twice, and have no collations."""
+_MOVE_UPDATED_ROWS = "SET SESSION force_update_to_del_and_insert"
+_LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
+_LONGEST_CACHED = 2048
+
+
+@dataclass(frozen=True, slots=True)
+class Effect:
+    """What a statement may do to a table. sets: the folded names of the columns that it updates; None for any."""
+
+    target: tuple[str, ...] = ()
+    inserts: bool = False
+    sets: frozenset[str] | None = frozenset()
+    parts: ChangeParts | None = None
+
+
+def effect_of(sql: str) -> Effect:
+    """Return that of a statement for a shard. The target of a plain INSERT is left out."""
+    if not _MAY_CHANGE_ROWS.search(sql):
+        return Effect(inserts=True)
+    return _cached_effect(sql) if len(sql) <= _LONGEST_CACHED else _effect(sql)
+
+
+def _effect(sql: str) -> Effect:
+    reader = Reader(sql)
+    at = reader.find(0, "INSERT", "UPDATE", "DELETE", "MERGE") if reader.word(0) == "WITH" else 0
+    verb = reader.word(at or 0)
+    if verb not in ("INSERT", "UPDATE", "DELETE", "MERGE"):
+        return Effect()
+    if verb == "INSERT" and (insert := parse_insert(sql)) is not None:
+        if not insert.resolves or insert.ignores:
+            return Effect(inserts=True)
+        conflict = parse_conflict(insert.tail)
+        return Effect(insert.name, True, conflict and frozenset(map(str.lower, conflict.columns)))
+    if verb == "INSERT" or (parts := parse_change(sql)) is None:
+        return Effect(name_of_target(sql) or (), True, None)
+    updates = [clause for clause in parts.clauses if clause.action is Action.UPDATE]
+    sets = frozenset(name.lower() for clause in updates for name in clause.columns or ())
+    is_listed = all(clause.columns is not None and clause.star is None for clause in updates)
+    inserts = any(clause.action is Action.INSERT for clause in parts.clauses)
+    return Effect(parts.target, inserts, sets if is_listed else None, parts)
+
+
+_cached_effect = lru_cache(512)(_effect)
+
+
+class KeyedWrites:
+    """The state of one DuckDB transaction. It is used by one thread at a time, and its methods raise errors.Error.
+
+    began_at: the shard's count of commits, from before the transaction's snapshot.
+    """
+
+    def __init__(self, maps: KeyMaps, connection: duck.Connection) -> None:
+        self.began_at = -1
+        self.added_rows = 0
+        self._maps = maps
+        self.connection = connection
+        self._redefined: set[str] = set()
+        self._is_load = False
+        self._moves_rows = False
+        self._added: dict[tuple[str, MappedKey], tuple[HashRuns, int]] = {}
+
+    def maps_of(self, table: TableKey) -> TableMaps | None:
+        """Return the maps of a table, if it has any that describe it as this transaction sees it."""
+        return None if table[1] in self._redefined else self._maps.of(table)
+
+    def note(self, operation: Operation) -> None:
+        """Learn from an operation that has run what the commit will mean for the maps."""
+        rows, sql = operation.rows, operation.sql
+        self._is_load |= sql == operations.RUN_PREPARED or (
+            rows is not None and len(rows.data) >= _LOAD_BYTES
+        )
+        if not _DML.match(sql) and Reader(sql).word(0) in ("CREATE", "ALTER", "DROP"):
+            self._redefined.update(name.lower() for name in (name_of_target(sql) or ())[-1:])
+
+    def committing(self) -> AbstractContextManager[None]:
+        """Surround the COMMIT."""
+        return self._maps.committing(self._redefined, is_load=self._is_load or self.added_rows > _LOAD_ROWS)
+
+    def begin(self) -> None:
+        """Begin the transaction, also again after a rollback."""
+        self.began_at = self._maps.commits
+        self._added.clear()
+        duck.execute(self.connection, "BEGIN")
+
+    def rolled_back(self) -> None:
+        """Restore the connection's settings after a statement that has failed."""
+        self._stop_moving()
+
+    def apply(self, operation: Operation, deviating: Settings = ()) -> None:
+        """Run an operation, as `operations.apply` does."""
+        operations.apply(self.connection, operation, deviating, self.running)
+        self.note(operation)
+
+    @contextmanager
+    def running(self, sql: str, parameters: Parameters) -> Iterator[str]:
+        """Surround a statement and the fetching of its result. This yields the text to run in its place."""
+        effect = effect_of(sql)
+        table = self._table(effect.target)
+        maps = None if table is None else self.maps_of(table)
+        if maps is not None and effect.parts is not None and maps.is_large():
+            sql = self._narrowed(maps, sql, effect.parts, parameters)
+        if table is not None and maps is not None and self.updates_key(table, effect):
+            self._moves_rows = True  # After an error, DuckDB takes no SET until the rollback.
+            duck.execute(self.connection, f"{_MOVE_UPDATED_ROWS} = true")
+        yield sql
+        self._stop_moving()
+
+    def updates_key(self, table: TableKey, effect: Effect) -> bool:
+        """Return whether a statement may change the value of a key or index in a row that exists."""
+        if effect.sets is not None and not effect.sets:
+            return False
+        maps, catalog = self.maps_of(table), self._maps.catalog()
+        if effect.sets is None or maps is None or catalog is None or maps.uses(effect.sets):
+            return True
+        return may_compute_keys(catalog.tables[table]) and maps.has_generated_key
+
+    def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
+        """Yield the sorted hashes of the rows added since the last call, in chunks, each with those added before it."""
+        from .hash_runs import HashRuns
+
+        runs, start = self._added.get((table, key)) or (HashRuns(), duck.FIRST_NEW_ROW)
+        for hashes, rowids, end in hashed_rows(self.connection, table, key, start):
+            before, runs, start = runs, runs.with_rows(hashes, rowids, self._maps.scratch()), max(start, end)
+            hashes.sort()
+            yield hashes, before
+        self._added[table, key] = runs, start
+
+    def _stop_moving(self) -> None:
+        if self._moves_rows:
+            duck.clean_up(self.connection, f"{_MOVE_UPDATED_ROWS} = false")
+            self._moves_rows = False
+
+    def _table(self, name: tuple[str, ...]) -> TableKey | None:
+        if not name or (catalog := self._maps.catalog()) is None:
+            return None
+        schema, table = (part.lower() for part in ("main", *name)[-2:])
+        # The first of two parts may also be a database.
+        return (schema, table) if len(name) != 2 or (schema, table) in catalog.tables else ("main", table)
+
+    def _narrowed(self, maps: TableMaps, sql: str, parts: ChangeParts, parameters: Parameters) -> str:
+        """Return the statement with one more condition on the rowid, if it names few rows by a key."""
+        where, numbered = parts.condition, effect_of(number_parameters(sql)).parts
+        if where is None or where.offset is None or numbered is None or numbered.condition is None:
+            return sql
+        if parts.prefix.text.strip() or any(clause.match is Match.BY_SOURCE for clause in parts.clauses):
+            return sql
+        alias, source = (
+            parts.alias or parts.target[-1],
+            "" if numbered.source is None else numbered.source.text,
+        )
+        reader, joins = Reader(numbered.condition.text), _OWN_SOURCE.search(source) is not None
+        equal = equalities(reader, 0, reader.end, [alias.lower()] + [""] * (not source), joins=joins)
+        if (key := key_for(maps, equal)) is None:
+            return sql
+        try:
+            hashes = wanted_hashes(self.connection, key, equal, parameters, source * joins)
+        except Error as error:  # The statement would raise it too.
+            error.position = None
+            raise
+        found = None if hashes is None else maps.current(key).candidates(hashes)
+        if found is None or (parts.verb == "MERGE" and len(found.rowids) > LISTED_ROWIDS):
+            return sql
+        end = where.offset + len(where.text)
+        return f"{sql[:end]} AND {found.condition(f'{quote_identifier(alias)}.rowid')}{sql[end:]}"

@@ -1,0 +1,124 @@
+"""The keys and indexes of a table for which its shards can have key maps, and the SQL that hashes their values.
+
+The hash is DuckDB's own. It is never stored, so it may change with DuckDB's version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from ..catalog.model import Table, UniqueKey
+from ..lazy import dataclass
+from ..sql.lexer import significant
+from ..storage import duck
+from ..types import quote_identifier
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from .hash_runs import Words
+
+_BATCH_ROWS = 122_880
+_CHUNK_ROWS = 1 << 21
+
+
+@dataclass(frozen=True, slots=True)
+class MappedKey:
+    """A list of columns or expressions by which rows are found.
+
+    columns, types: folded names and types, both empty for an expression. parts: all as SQL. condition: SQL for the rows
+    of a partial key.
+    """
+
+    columns: tuple[str, ...]
+    types: tuple[str, ...]
+    parts: tuple[str, ...]
+    condition: str = ""
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it consists of columns, and covers all rows."""
+        return all(self.columns) and not self.condition
+
+    @property
+    def words(self) -> set[str]:
+        """The folded names of all columns, functions and types that it may use."""
+        if self.is_plain:
+            return set(self.columns)
+        return {one.identifier.lower() for text in (*self.parts, self.condition) for one in significant(text)}
+
+    @property
+    def row_hash(self) -> str:
+        """SQL for the hash of a row, which is 0 if the row has no value."""
+        present = " AND ".join(f"{part} IS NOT NULL" for part in self.parts)
+        hashed = f"CASE WHEN {present} THEN {self.hash_of(self.parts)} ELSE 0 END"
+        return f"CASE WHEN {self.condition} THEN {hashed} ELSE 0 END" if self.condition else hashed
+
+    def hash_of(self, values: Sequence[str]) -> str:
+        """Return SQL for the hash of a value, given SQL for its parts. Strings count bytewise, and no hash is 0."""
+        return f"(system.main.hash({', '.join(map(_bytewise, values, self.types))}) | 1)"
+
+
+def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
+    """Return that of a unique key, or of some columns."""
+    columns = tuple(map(str.lower, key.columns if isinstance(key, UniqueKey) else key))
+    known = {column.name.lower(): column for column in table.columns}
+    expressions, condition = (key.parts, key.condition) if isinstance(key, UniqueKey) else (key, "")
+    parts = (
+        quote_identifier(known[name].name) if name else part
+        for name, part in zip(columns, expressions, strict=True)
+    )
+    return MappedKey(columns, tuple(name and known[name].type for name in columns), tuple(parts), condition)
+
+
+def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
+    """Return those of a table, the unique ones first. A table has none if one of its columns hides DuckDB's rowid."""
+    if any(column.name.lower() == "rowid" for column in table.columns):
+        return ()
+    indexed = [index.columns for index in table.indexes if all(index.columns)]
+    keys: list[UniqueKey | Sequence[str]] = [*table.unique_keys, *indexed]
+    return tuple(dict.fromkeys(mapped_key(table, key) for key in keys))
+
+
+def hashed_rows(
+    connection: duck.Connection, table: str, key: MappedKey, start: int
+) -> Iterator[tuple[Words, Words, int]]:
+    """Yield the rows from rowid `start` on, in bounded chunks of any order. Raises errors.Error.
+
+    A chunk has the hashes and rowids of the rows with a value, and one more than the highest rowid of any of its rows.
+    """
+    query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
+    batches: list[pa.RecordBatch] = []
+    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
+        batches += [batch] if batch.num_rows else []
+        if len(batches) * _BATCH_ROWS >= _CHUNK_ROWS:
+            yield _chunk(batches)
+            batches = []
+    if batches:
+        yield _chunk(batches)
+
+
+def words_of(column: pa.Array) -> Words:
+    """Return a column of 64-bit integers without NULL. Unlike `to_numpy`, this does not import pandas."""
+    import numpy as np
+
+    return np.frombuffer(column.buffers()[1], np.uint64, len(column), 8 * column.offset)
+
+
+def _chunk(batches: Sequence[pa.RecordBatch]) -> tuple[Words, Words, int]:
+    import numpy as np
+
+    hashes, rowids = (np.concatenate([words_of(batch.column(at)) for batch in batches]) for at in (0, 1))
+    has_value = hashes != 0
+    return hashes[has_value], rowids[has_value], int(rowids.max()) + 1
+
+
+def _bytewise(value: str, kind: str) -> str:
+    encoded = f"system.main.encode(CAST({value} AS VARCHAR))"
+    if kind == "VARCHAR" or kind.startswith("ENUM("):
+        return encoded
+    if kind:
+        return f"TRY_CAST({value} AS {kind})"
+    is_text = f"system.main.typeof({value}) = 'VARCHAR' OR system.main.typeof({value}) LIKE 'ENUM%'"
+    return f"CASE WHEN {is_text} THEN system.main.hash({encoded}) ELSE system.main.hash({value}) END"
