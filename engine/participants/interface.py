@@ -62,6 +62,7 @@ class Write:
 
     sql: its text without RETURNING, for a shard and the relation that has the rows. returning: that clause, or empty.
     is_whole: all rows of a shard must go into one statement, since later ones would see the effect of earlier ones.
+    is_checked_later: the caller of `loader` checks the local keys itself.
     """
 
     table: Table
@@ -70,6 +71,7 @@ class Write:
     parameters: Parameters = None
     returning: str = ""
     is_whole: bool = False
+    is_checked_later: bool = False
 
     @property
     def no_rows(self) -> str:

@@ -67,7 +67,15 @@ class LocalParticipant:
 
     @contextmanager
     def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
-        self._transactions.lock(targets)
+        own = self._transactions
+        if targets and targets[0].is_batch:
+            own.shared.check_takes_changes(own.open())
+            own.snapshots.let_go()
+            self.lock_table(targets[0].table, Mode.INTENTION_EXCLUSIVE, "wait")
+            own.open().modes.add(targets[0].table.replication)
+            own.check_layout()
+        else:
+            own.lock(targets)
         yield
 
     def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
@@ -182,7 +190,8 @@ class LocalParticipant:
                     ((count,),) = duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))
                 writer.changed = True
                 chunks.finish()
-                statement.check(writer, count)
+                if not write.is_checked_later:
+                    statement.check(writer, count)
                 return int(count)
 
             yield load

@@ -7,7 +7,7 @@ the key. In a large one, the hashes of the new rows are looked up in the key map
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -41,10 +41,24 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
     return [*(UniqueKey(one.name, KeyKind(one.kind), one.columns) for one in constraints), *indexes]
 
 
-def check_keys(writer: ShardWriter, table: Table, keys: Sequence[UniqueKey], rows: int) -> None:
-    """Raise IntegrityError if a statement that has written so many rows has duplicated a value of these keys."""
+def check_keys(
+    writer: ShardWriter,
+    table: Table,
+    keys: Sequence[UniqueKey],
+    rows: int,
+    refresh: Callable[[], None] | None = None,
+) -> None:
+    """Raise IntegrityError if a statement that has written so many rows has duplicated a value of these keys.
+
+    refresh: must be given if the writer's snapshot may be older than the locks. It repeats all writes on a new one.
+    """
     name, maps = table_on(writer.number, table.schema, table.name), writer.keyed.maps_of(table.key)
     writer.keyed.added_rows += rows
+    if refresh is not None and writer.keyed.began_at != writer.store.key_maps.commits:
+        if maps is not None and all(_is_free(writer, maps, mapped_key(table, key)) for key in keys):
+            return
+        writer.base = None
+        refresh()
     is_large = maps is not None and (writer.keyed.added_rows > key_map.SMALL_ROWS or maps.is_large())
     for key in keys:
         mapped = mapped_key(table, key)
@@ -57,6 +71,16 @@ def check_keys(writer: ShardWriter, table: Table, keys: Sequence[UniqueKey], row
             value = next(filter(None, (_duplicate(writer.connection, mapped, part) for part in parts)), None)
         if value is not None:
             raise duplicate_error(table, key, value)
+
+
+def _is_free(writer: ShardWriter, maps: key_map.TableMaps, key: MappedKey) -> bool:
+    """Return whether a writer's new values are certainly unique, in its own snapshot and in the latest one."""
+    known = maps.current(key)
+    with writer.store.key_maps.connect() as latest:
+        return not any(
+            duck.rows(latest, f"SELECT 1 FROM {rows} LIMIT 1") or _duplicate(writer.connection, key, rows)
+            for rows in rows_with_hashes(known, key, _suspects(writer, known, key))
+        )
 
 
 def rows_with_hashes(known: key_map.KeyMap, key: MappedKey, hashes: Words) -> Iterator[str]:

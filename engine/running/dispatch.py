@@ -492,6 +492,10 @@ def _run_unknown(
 def _may_read_rows(context: Context, statement: Statement) -> bool:
     """Whether it may need what memtables have, other than through a query's snapshot, which flushes them itself."""
     sql = statement.text
+    if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
+        from .dml.batch_targets import source_tables  # Late: it needs the planner.
+
+        return source_tables(context, statement) != set()
     if statement.kind is not StatementKind.QUERY or context.has_own_state or statement.names_files:
         return not _sees_nothing(statement)
     if system_tables_in(sql):  # Who only watches the database must not keep them from filling.

@@ -42,3 +42,13 @@ def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Ite
     except Exception as error:
         failure.append(error)
         raise
+
+
+def projected(connection: duck.Connection, batch: pa.RecordBatch, select: str) -> list[pa.RecordBatch]:
+    """Return a select list over some rows, in any order. This registers nothing. Raises errors.Error."""
+    import pyarrow as pa
+
+    rows = duck.from_arrow(
+        connection, pa.RecordBatchReader.from_batches(batch.schema, [batch]).__arrow_c_stream__()
+    )
+    return list(duck.guarded(lambda: rows.project(select).to_arrow_table()).to_batches())

@@ -40,6 +40,11 @@ class RowWrites:
         self._inserted: dict[Hashable, Values] = {}
         self._updated: dict[Key, Values] = {}
 
+    @property
+    def has_inserts(self) -> bool:
+        """Whether the writes add a row."""
+        return bool(self._inserted)
+
     def insert(self, key: Hashable, values: Values) -> None:
         """values: begin with those of the key."""
         self._inserted[key or object()] = values

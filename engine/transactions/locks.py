@@ -283,6 +283,13 @@ class LockTable:
         """What an owner holds."""
         return {resource: holding.mode for resource, holding in self._held.get(owner, {}).items()}
 
+    def held_by_others(self, owner: str) -> Iterator[Resource]:
+        """Yield the resources that other sessions hold."""
+        session = self.session_of(owner)
+        for other, held in self._held.items():
+            if self.session_of(other) != session:
+                yield from held
+
     def holds(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
         """Whether an owner has acquired the resource in this mode; without a mode, in any."""
         holding = self._held.get(owner, {}).get(resource)

@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
 from ..storage import duck, interruption, shard
@@ -22,7 +23,10 @@ from ..types import Parameters, Row
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
-from .write_set import UNKNOWN, RowLayout, WriteSet
+from .write_set import UNKNOWN, RowLayout, TableKey, WriteSet
+
+if TYPE_CHECKING:
+    from .batch_keys import BatchKeys
 
 FLUSH_BYTES = 1 << 20
 """About 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
@@ -70,7 +74,7 @@ class Memtable:
     def is_empty(self) -> bool:
         """Whether DuckDB has all writes."""
         with self._lock:
-            return not self._active.tables and self._frozen is None
+            return self._active.is_empty and self._frozen is None
 
     def is_held_up(self) -> bool:
         """Whether a flush would wait for a checkpoint. Asked by who needs one."""
@@ -98,6 +102,12 @@ class Memtable:
                 row = self._frozen[0].get(layout, key)
             return self.cache.get(layout, key) if row is UNKNOWN else row
 
+    def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
+        """Return whether a row that DuckDB does not have yet may have one of a batch's values."""
+        with self._lock:
+            is_frozen = self._frozen is not None and self._frozen[0].may_conflict(table, keys)
+            return is_frozen or self._active.may_conflict(table, keys)
+
     def add(self, writes: WriteSet, sequence: int) -> None:
         """Publish the writes of a WAL record. Calls come in the order of the WAL."""
         with self._lock:
@@ -113,7 +123,7 @@ class Memtable:
     def flush(self) -> None:
         """Bring all writes into DuckDB, after any `frozen` block. Raises OperationalError if it does not take them."""
         with self._lock:
-            wanted = self._active if self._active.tables else None
+            wanted = None if self._active.is_empty else self._active
             if wanted is None and self._frozen is None and not self._flushing.locked():
                 return
         with self._flushing:
@@ -147,7 +157,7 @@ class Memtable:
 
     def _freeze(self) -> None:
         with self._lock:
-            if self._active.tables:
+            if not self._active.is_empty:
                 self._was_tried = False
                 self._frozen, self._active = (self._active, self._sequence), WriteSet()
 

@@ -45,6 +45,7 @@ from ..storage import duck, shard
 from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, padding
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
+from .batch_locks import rows_of_batch
 from .key_locks import referred
 from .locks import Mode, Resource, relation
 from .transaction import State, Transaction
@@ -110,7 +111,9 @@ class Head:
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
         """What it holds exclusively, and what its rows refer to, as `Transaction.locked`."""
         return [found for resource, mode in self.locks if (found := referred(resource, mode))] + [
-            (resource[0], resource[1]) if isinstance(resource[0], tuple) else (resource, None)
+            (resource[0], resource[1])
+            if isinstance(resource[0], tuple)
+            else (rows_of_batch(resource) or resource, None)
             for resource, mode in self.locks
             if mode is Mode.EXCLUSIVE and resource[0] != "advisory"
         ]
@@ -307,6 +310,8 @@ class PreparedTransactions:
             try:
                 for head in heads:
                     self._load(head)
+                for head in heads:
+                    self._locks.restore_batches(head.transaction)
             except BaseException:
                 self._forget()
                 raise

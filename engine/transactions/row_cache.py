@@ -26,10 +26,7 @@ from ..lazy import dataclass
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
 from .key_map import KeyMaps
-from .write_set import ENTRY_BYTES, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
-
-INEXACT: Row = ("inexact",)
-"""Stands for a row that exists, and that only DuckDB can hold. Compare it by identity."""
+from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 LONGEST_BYTES = 4000
 """Of a value in a cache or write set. DuckDB's indexes take at least so many."""
@@ -195,8 +192,9 @@ class RowCache:
         with self._lock:
             self._changing += 1
             self._generation += 1
-            for known in self._tables.values() if writes is None else ():
-                if tables is None or known.layout.table in tables:
+            unknown = tables if writes is None else writes.batches.keys()
+            for known in self._tables.values():
+                if unknown is None or known.layout.table in unknown:
                     self._drop(known)
         try:
             yield

@@ -12,16 +12,20 @@ import math
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
-from typing import Literal
+from typing import TYPE_CHECKING, Literal, cast
 
 from ..errors import DeadlockError, Error, LockTimeoutError, NotSupportedError, QueryCanceledError
 from ..lazy import dataclass
 from ..storage import interruption
 from . import deadlock
+from .batch_locks import BatchLocks, batch_of, rows_of_batch, turn_of
 from .deadlock import Deadlock
 from .locks import Holding, LockInfo, LockTable, Mode, Request, Resource
+
+if TYPE_CHECKING:
+    from .batch_keys import BatchKeys
 
 IfTaken = Literal["wait", "nowait", "skip"]
 """What to do about a lock that others have: wait for it, raise, or do without."""
@@ -36,6 +40,7 @@ YIELD_S = 1.0
 """How long a lock must have been held before a request that yields stops delaying the later ones."""
 
 _REMEMBERED = 64
+_BATCH_WAITS = 32
 
 
 @dataclass(slots=True)
@@ -51,6 +56,7 @@ class Locks:
 
     def __init__(self, statement: Callable[[str], str] = lambda _owner: "") -> None:
         self._table = LockTable()
+        self._batches = BatchLocks(self._table)
         self._mutex = threading.Lock()
         self._wakers: dict[Request, threading.Event] = {}
         self._killed: dict[str, Error] = {}
@@ -103,7 +109,10 @@ class Locks:
         with self._mutex:
             if self._killed and (error := self._killed.get(self._table.transaction_of(owner))) is not None:
                 raise error
-            if wait != "wait":
+            batch = self._batches.blocker_of_key(owner, resource) if self._batches.held else None
+            if batch is not None:
+                request, taken = None, True
+            elif wait != "wait":
                 request = None
                 taken = not self._table.try_acquire(owner, resource, mode, now)
             else:
@@ -114,12 +123,67 @@ class Locks:
                     self._wakers[request] = threading.Event()
         if request is not None:
             self._wait(request, timeout_s)
+        elif batch is not None and wait == "wait":
+            self._acquire_after(batch, owner, resource, mode, timeout_s)
+            return True
         elif taken and wait == "nowait":
             raise LockTimeoutError(
                 f"could not obtain a lock on {resource_text(resource)}",
                 hint="Another session holds the lock. See SHOW LOCKS.",
             )
         return not taken
+
+    def _acquire_after(
+        self, batch: Resource, owner: str, key: Resource, mode: Mode, timeout_s: float | None
+    ) -> None:
+        """Lock a key that a batch has. Batches that come meanwhile queue up behind this request."""
+        self.acquire(owner, turn_of(owner), Mode.EXCLUSIVE)
+        with self._mutex:
+            self._batches.wanted[owner] = key
+        try:
+            self.acquire(owner, batch, Mode.SHARED, timeout_s=timeout_s)
+            self.release(owner, batch, Mode.SHARED)
+            self.acquire(owner, key, mode, timeout_s=timeout_s)
+        finally:
+            with self._mutex:
+                self._batches.wanted.pop(owner, None)
+            self.release(owner, turn_of(owner))
+
+    def acquire_batch(
+        self, owner: str, wanted: Mapping[Resource, BatchKeys], timeout_s: float | None
+    ) -> bool:
+        """Lock the keys of a batch on several shards, all at once. Raises as `acquire`.
+
+        It holds none of them while it waits, and so could wait for ever. After many attempts it returns False instead.
+        """
+        for rows in wanted:
+            self.acquire(owner, batch_of(owner, rows), Mode.EXCLUSIVE)
+        awaited: Resource | None = None
+        for _ in range(_BATCH_WAITS):
+            with self._mutex:
+                blocker = self._batches.blocker_of_batch(owner, wanted)
+                for rows, keys in wanted.items() if blocker is None else ():
+                    self._batches.add(owner, rows, keys)
+            if blocker is None and awaited is not None and isinstance(awaited[0], tuple):
+                return True  # It keeps this key: those in its queue have not seen the batch.
+            if awaited is not None:
+                self.release(owner, awaited, Mode.EXCLUSIVE)
+            if blocker is None:
+                return True
+            self.acquire(owner, awaited := blocker, Mode.EXCLUSIVE, timeout_s=timeout_s)
+        self.release(owner, cast("Resource", awaited), Mode.EXCLUSIVE)
+        return False
+
+    def restore_batches(self, owner: str) -> None:
+        """Have the batches of a prepared transaction that was loaded lock all keys, since theirs are not stored."""
+        with self._mutex:
+            for rows in filter(None, map(rows_of_batch, self._table.held(owner))):
+                self._batches.add(owner, rows, None)
+
+    def batch_rows(self, owner: str) -> int:
+        """Return how many rows a transaction has locked by batches."""
+        with self._mutex:
+            return self._batches.count(owner)
 
     def try_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
         """Take all these locks if none needs a wait, or else none, and return which. Raises as `acquire`."""
@@ -155,6 +219,8 @@ class Locks:
             granted = self._table.release_all(owner, time.time())
             if granted:
                 self._wake(granted)
+            if self._batches.held:
+                self._batches.release(owner)
             if self._killed:
                 self._killed.pop(owner, None)
             if self._revocable:
@@ -308,6 +374,8 @@ def resource_text(resource: Resource) -> str:
             return f"rows of {schema}.{table} on shard {number}"
         case (("rows", schema, table, _), key):
             return f"key ({key_text(key)}) of {schema}.{table}"
+        case ("batch", schema, table, number, _):
+            return f"keys of a batch in {schema}.{table} on shard {number}"
         case ("keys", schema, table):
             return f"referenced keys of {schema}.{table}"
         case (("keys", schema, table), (columns, *value)):

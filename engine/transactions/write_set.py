@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from sys import getsizeof
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..errors import invariant
 from ..lazy import dataclass
 from ..storage import shard
 from ..storage.operations import Operation
 from ..storage.row_writes import Field, Key, RowWrites
+from ..storage.rows import arrow_rows
 from ..types import Row
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from .batch_keys import BatchKeys
 
 TableKey = tuple[str, str]
 """As `Table.key`."""
@@ -19,8 +26,11 @@ TableKey = tuple[str, str]
 UNKNOWN: Row = ("unknown",)
 """The answer of a lookup that cannot tell. Compare it by identity. None is the answer for a key without a row."""
 
+INEXACT: Row = ("inexact",)
+"""The answer for a row that only DuckDB can give. Compare it by identity."""
 ENTRY_BYTES = 200
 """What a row takes besides its values: its tuple, its key, and the entry of a dictionary."""
+_BATCH_BYTES = 4096
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -51,21 +61,56 @@ class TableWrites:
     rows: dict[Key, Row | None]
 
 
+@dataclass(frozen=True, slots=True)
+class Batches:
+    """New rows of a table as Arrow. shard_key: its quoted columns. inserts: each batch after its statement.
+
+    No other write of the same write set or memtable is about these rows, so their order does not matter.
+    """
+
+    shard_key: tuple[str, ...]
+    keys: BatchKeys
+    inserts: tuple[tuple[str, pa.RecordBatch], ...]
+
+    def may_have(self, layout: RowLayout, key: Key) -> bool:
+        """Return whether one of the rows may have a primary key."""
+        values = {name: value for (name, _), value in zip(layout.key, key, strict=True)}
+        parts = zip(self.keys.types, self.shard_key, strict=True)
+        return self.keys.has([kind.canonical(kind.coerce(values[name])) for kind, name in parts])
+
+    def then(self, later: Batches) -> Batches:
+        """Return these rows followed by others."""
+        return Batches(self.shard_key, self.keys.union(later.keys), self.inserts + later.inserts)
+
+    def operations(self) -> Iterator[Operation]:
+        """Yield as few statements as possible that insert the rows."""
+        for (sql, _), group in groupby(self.inserts, key=lambda one: (one[0], one[1].schema)):
+            yield Operation(sql, rows=arrow_rows([rows for _, rows in group]))
+
+
 class WriteSet:
     """Not safe for threads. size_bytes: about how much was written, overwritten rows included.
 
     captured: the CAPTURED directives for these writes, which only the WAL gets.
     """
 
-    __slots__ = ("captured", "size_bytes", "tables")
+    __slots__ = ("batches", "captured", "size_bytes", "tables")
 
     def __init__(self) -> None:
         self.tables: dict[str, TableWrites] = {}
+        self.batches: dict[TableKey, Batches] = {}
         self.captured: list[Operation] = []
         self.size_bytes = 0
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether it has no writes."""
+        return not (self.tables or self.batches)
+
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """The row as these writes leave it; UNKNOWN if they do not touch it."""
+        """The row as these writes leave it; UNKNOWN if they do not touch it, INEXACT if a batch may have it."""
+        if layout.table in self.batches and self.batches[layout.table].may_have(layout, key):
+            return INEXACT
         table = self.tables.get(layout.name)
         return UNKNOWN if table is None else table.rows.get(key, UNKNOWN)
 
@@ -82,16 +127,34 @@ class WriteSet:
             table.rows[key] = row
         self.size_bytes += 2 * ENTRY_BYTES + size_of(row or key)
 
+    def append(self, table: TableKey, batches: Batches) -> None:
+        """Insert rows whose keys are known to be free."""
+        self._append(table, batches)
+        self.size_bytes += sum(_BATCH_BYTES + rows.nbytes for _, rows in batches.inserts)
+
+    def _append(self, table: TableKey, batches: Batches) -> None:
+        self.batches[table] = self.batches[table].then(batches) if table in self.batches else batches
+
+    def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
+        """Return whether these writes may add one of a batch's values to a table."""
+        if table in self.batches and self.batches[table].keys.overlaps(keys):
+            return True
+        return any(one.layout.table == table and one.writes.has_inserts for one in self.tables.values())
+
     def extend(self, later: WriteSet) -> None:
         """Add the writes that follow these, without their directives."""
         for more in later.tables.values():
             table = self._table(more.layout)
             table.writes.extend(more.writes)
             table.rows.update(more.rows)
+        for name, batches in later.batches.items():
+            self._append(name, batches)
         self.size_bytes += later.size_bytes
 
     def operations(self) -> Iterator[Operation]:
         """What the WAL gets."""
+        for batches in self.batches.values():
+            yield from batches.operations()
         for name, table in self.tables.items():
             for sql, parameters, head in table.writes.logged(name):
                 yield Operation(sql, parameters, head=head)
@@ -99,6 +162,8 @@ class WriteSet:
 
     def batched(self, number: int) -> Iterator[Operation]:
         """Yield the few operations that make these writes in DuckDB, on the shard of this number."""
+        for batches in self.batches.values():
+            yield from batches.operations()
         for table in self.tables.values():
             for sql, parameters in table.writes.batches(table.layout.on(number)):
                 yield Operation(sql, parameters)

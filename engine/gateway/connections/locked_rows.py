@@ -20,12 +20,14 @@ class LockedRows:
     """shards: placements of the table, ascending. keys: of the rows there; None for all rows of these shards.
 
     is_narrowed: the keys were looked up, so the statement's text does not show that it writes no other rows.
+    is_batch: a load will lock its keys once it has read its rows, and has only intention locks until then.
     """
 
     table: Table
     shards: tuple[int, ...]
     keys: tuple[PinnedKey, ...] | None = None
     is_narrowed: bool = False
+    is_batch: bool = False
 
     @property
     def places(self) -> Sequence[tuple[int, Key | None]]:

@@ -43,12 +43,14 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
 
     sql = statement.text
     fill_system_tables(context.gateway, sql)
-    with context.connections.transactions.changing(sql) as transaction:
+    transactions = context.connections.transactions
+    is_outermost = transactions.current is transactions.explicit
+    with transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         lock_used(context, statement)
         if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
-                result = _run(context, keyed, parameters)
+                result = _run(context, keyed, parameters, may_batch=is_outermost)
             accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
@@ -115,10 +117,16 @@ def _run(
     parameters: Parameters,
     wants: WantsExact | None = None,
     old_rows: str = "",
+    *,
+    may_batch: bool = False,
 ) -> Result:
-    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
+    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing.
+
+    may_batch: whether it is a whole statement, so that its rows may stay in the write sets.
+    """
     from ...participants.lookup import participant_of
     from . import dml
+    from .batch_targets import as_batch
     from .keys.enforcement import keeping
     from .keys.lock_scope import narrowed
     from .returning import exactly, wants_exact
@@ -134,6 +142,8 @@ def _run(
         targets = narrowed(context, statement, parameters, targets)
         if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
+        if may_batch:
+            targets = as_batch(context, statement, targets)
         context.execution.shards = {
             shard for target in targets if not target.table.is_distributed for shard in target.shards
         }
@@ -157,7 +167,8 @@ def _run(
         exact = connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
 
         def run() -> Result:
-            with nullcontext() if table is not None and table.is_distributed else changing_own(context):
+            reads_here = table is None or (targets[0].reads_tables and not table.is_distributed)
+            with changing_own(context) if reads_here else nullcontext():
                 worded = statement.in_words(with_rowids(context, statement.text))
                 return dml.run(gateway, connections, worded, parameters, targets, old_rows)
 

@@ -23,6 +23,7 @@ from .given_rows import with_defaults
 from .insert import load_all
 from .job import Load
 from .rejected_lines import telling_rejects, with_rejects
+from .write_target import WriteTarget
 
 _STAND_IN = "__duckraft_copied"
 _FORMATS_BY_ENDING = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
@@ -66,7 +67,13 @@ def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyPar
     return columns_of(connection)
 
 
-def run_copy(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> Result:
+def run_copy(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
     """Run a COPY … FROM. Raises errors.Error; then no shard has changed."""
     numbered = number_parameters(sql)
     parts = parse_copy(numbered)
@@ -80,7 +87,7 @@ def run_copy(gateway: Gateway, connections: SessionConnections, sql: str, parame
         rows = copied_rows(connections, table, described, numbered, parts, parameters)
     with at_position(None), telling_rejects(connections, table, rows.options):
         job = Load(table, tuple(column.name for column in rows.columns), rows.query, parameters)
-        result = load_all(gateway, connections, job)
+        result = load_all(gateway, connections, job, locked)
     result.tag = f"COPY {result.rowcount}"
     return result
 

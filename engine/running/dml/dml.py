@@ -73,10 +73,9 @@ def run(
     sql = statement.text
     match statement.kind:
         case StatementKind.INSERT:
-            turn = targets[0].turn if targets else None
-            return run_insert(gateway, connections, sql, parameters, turn)
+            return run_insert(gateway, connections, sql, parameters, targets[0] if targets else None)
         case StatementKind.COPY_FROM:
-            return run_copy(gateway, connections, sql, parameters)
+            return run_copy(gateway, connections, sql, parameters, targets[0] if targets else None)
         case StatementKind.TRUNCATE:
             with gateway.transactions.memory.reserve(is_long=True):  # It loads indexes that are on disk, too.
                 return _truncate(gateway, connections, sql)

@@ -12,10 +12,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from ...catalog.model import Table
+from ...errors import invariant
 from ...gateway.columns import drawing_defaults, insertable_columns
 from ...gateway.composed import Composed, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
@@ -52,21 +54,33 @@ from .load import load
 from .pinned_keys import PinnedRows
 from .replayability import may_run_on_one_shard, unsteady_defaults
 from .round_robin import MOST_ROWS, DealtRows, Turns
+from .write_target import WriteTarget
+
+if TYPE_CHECKING:
+    from ...participants.batches import LocalBatch
 
 
 def run_insert(
-    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, turn: int | None
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
 ) -> Result:
-    """Run an INSERT. turn: the database's shard whose turn it is, if its rows are `DealtRows`.
+    """Run an INSERT. locked: its target, if that is a table of the catalog.
 
     Raises errors.Error; then no shard has changed.
     """
     with numbered_from(sql):
-        return _insert(gateway, connections, number_parameters(sql), parameters, turn)
+        return _insert(gateway, connections, number_parameters(sql), parameters, locked)
 
 
 def _insert(
-    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, turn: int | None
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
 ) -> Result:
     parts = parse_insert(sql)
     table = gateway.find_placed(parts.name) if parts is not None else None
@@ -79,7 +93,9 @@ def _insert(
                 connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
             )
     must_differ = connections.refuses_repeated_keys and parts.updates_several
-    shard = turn if turn is not None else values_shard(gateway, table, parts, sql, parameters)
+    shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
+    if shard is None and not is_batch:
+        shard = values_shard(gateway, table, parts, sql, parameters)
     is_staged = connections.transactions.keys.on_staged is not None
     participant = participant_of(gateway, connections, table)
     if shard is not None and not must_differ and not is_staged and participant.can_evaluate(sql):
@@ -106,6 +122,7 @@ def _insert(
             without_returning(parts.tail)
         )
         conflict = computed_conflict(gateway, table, parts, is_needed=is_staged or is_needed)
+        invariant(not (is_batch and (kept or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
         is_staged = parts.is_values or must_differ or conflict is not None or bool(kept)
         if is_staged:
@@ -131,10 +148,12 @@ def _insert(
         if is_staged:
             names = ", ".join(quote_identifier(column.name) for column in given)
             query = f"SELECT {names} FROM {rows}"
-            return load_all(gateway, connections, _job(gateway, table, parts, given, query, parameters))
+            return load_all(
+                gateway, connections, _job(gateway, table, parts, given, query, parameters), locked
+            )
     with at_position(None):
         query = cast_query(given, columns, parts)
-        return load_all(gateway, connections, _job(gateway, table, parts, given, query, parameters))
+        return load_all(gateway, connections, _job(gateway, table, parts, given, query, parameters), locked)
 
 
 def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
@@ -254,18 +273,30 @@ def _job(
     )
 
 
-def load_all(gateway: Gateway, connections: SessionConnections, job: Load) -> Result:
+def load_all(
+    gateway: Gateway, connections: SessionConnections, job: Load, locked: WriteTarget | None
+) -> Result:
     """Deal the rows out, all or none. Raises errors.Error."""
     participant = participant_of(gateway, connections, job.table)
+    if locked is not None and locked.is_batch:
+        job = replace(job, is_batch=True, reads_tables=locked.reads_tables)
     if isinstance(job.table.strategy, SpreadStrategy):
         job = replace(job, dealt=participant.turn(job.table))
     if gateway.catalog.sequences:
         job = _with_drawn_defaults(gateway, job)
     with room_for(gateway, connections, job.query, job.parameters):
-        loaded = load(connections, participant, job)
+        loaded = load(connections, participant, job, _local_batch(gateway, connections, job))
     if loaded.lost:
         tell_repeated(connections, job.table, job.unique, loaded.lost)
     return Result(loaded.columns, f"INSERT 0 {loaded.count}", rows=loaded.returned, rowcount=loaded.count)
+
+
+def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
+    if not job.is_batch or job.table.is_distributed:
+        return None
+    from ...participants.batches import LocalBatch  # Late: it needs numpy.
+
+    return LocalBatch(gateway, connections, job.write, is_upsert=job.keeps_first)
 
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:

@@ -6,7 +6,7 @@ changes).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from ...catalog.model import Table
@@ -33,7 +33,7 @@ class Load:
     tail: `ON CONFLICT …` and `RETURNING …`, as in INSERT. verb: `INSERT INTO`, `INSERT OR REPLACE INTO`, ….
     told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returning_order.py`.
     unique: where rows in conflict change others, the columns of the key; of several rows with one, the first counts.
-    has_condition: whether others may be left out as well.
+    has_condition: whether others may be left out as well. is_batch, reads_tables: as in `WriteTarget`.
     """
 
     table: Table
@@ -48,6 +48,8 @@ class Load:
     unique: tuple[str, ...] = ()
     has_condition: bool = False
     dealt: int = 0
+    is_batch: bool = False
+    reads_tables: bool = True
 
     @property
     def keeps_first(self) -> bool:
@@ -70,6 +72,10 @@ class Load:
         returning = self.tail[len(conflict) :] + (f", {hash_of(self.told_by)}" if self.told_by else "")
         columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
+
+    def in_lock_order(self, shards: Iterable[int]) -> list[int]:
+        """Sort shards of the table. Replication groups are locked in the order of their names."""
+        return sorted(shards, key=self.table.groups.__getitem__ if self.table.groups else None)
 
     def numbered_query(self, placement: str | None = None) -> str:
         """The query with each row's shard number last, NULL for a row without a shard. placement: goes before it."""

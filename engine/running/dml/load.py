@@ -14,7 +14,10 @@ import contextvars
 import queue
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, nullcontext
+from dataclasses import replace
+from functools import partial
+from itertools import chain, islice
 from typing import TYPE_CHECKING
 
 from ...errors import NoShardError
@@ -37,6 +40,7 @@ from .staged_load import load_staged, must_be_staged
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...participants.batches import LocalBatch
     from .scatter import ShardNumbers
 
 BATCH_ROWS = 122_880
@@ -58,28 +62,83 @@ _LEAST_BYTES = 1 << 18
 """Of a batch or a chunk, however short memory is."""
 
 
-def load(connections: SessionConnections, participant: Participant, job: Load) -> Loaded:
-    """Run the job. Raises errors.Error."""
+def load(
+    connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None = None
+) -> Loaded:
+    """Run the job. batch: locks its keys, if it is a batch for local shards. Raises errors.Error."""
     if job.returning or must_be_staged(job.table):
-        return load_staged(connections, participant, job)
-    reader = connections.gateway
-    failed = threading.Event()
-    shards = range(len(job.table.placements))
-    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(shards))
-    with participant.loader(job.write, chunk_bytes) as loader:
-        # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
-        placement = None if job.keeps_first else participant.placement(job.table)
+        return load_staged(connections, participant, job, batch)
+    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(job.table.placements))
+    write = partial(_write, connections, participant, job, chunk_bytes)
+    # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
+    placement = None if job.keeps_first else participant.placement(job.table)
+    with closing(_numbered(connections, job, placement, batch_bytes)) as numbered:
+        pieces = _pieces(job, numbered if batch is None else map(batch.note, numbered), placement)
+        if batch is None:
+            return _loaded(connections, write(pieces))
+        return _load_batch(connections, job, batch, pieces, write)
+
+
+def _load_batch(
+    connections: SessionConnections,
+    job: Load,
+    batch: LocalBatch,
+    pieces: Iterator[tuple[int, pa.RecordBatch]],
+    write: Callable[..., dict[int, _Lane]],
+) -> Loaded:
+    """Load rows under locks on their keys, which are known only when all rows have been read."""
+    transactions = connections.transactions
+    has_writers = bool(transactions.open().writers)
+    # An upsert is one statement for each shard, and has all its rows in memory in any case.
+    first = list(islice(pieces, None if job.keeps_first else len(job.table.placements) + 1))
+    if job.keeps_first or len(first) <= len(job.table.placements):
+        batch.lock(refreshes=job.keeps_first)
+        if batch.buffer(first):
+            for shard, rows in first:
+                with work(CHANGE, job.table.placements[shard]) as done:
+                    done.rows = rows.num_rows
+            return Loaded(sum(rows.num_rows for _, rows in first), [], ())
+        is_late = has_writers and not job.keeps_first
+        lanes = write(iter(first), is_checked_later=is_late)
+    elif transactions.shared.wal is None and transactions.explicit is None:
+        batch.lock_table()  # Nothing records the rows, so a check could not repeat them on a newer snapshot.
+        is_late, lanes = False, write(chain(first, pieces))
+    else:
+        is_late, lanes = True, write(chain(first, pieces), is_checked_later=True)
+        batch.lock(refreshes=False)
+    if is_late:
+        batch.check({shard: lane.count for shard, lane in lanes.items()})
+    return _loaded(connections, lanes)
+
+
+def _write(
+    connections: SessionConnections,
+    participant: Participant,
+    job: Load,
+    chunk_bytes: int,
+    pieces: Iterator[tuple[int, pa.RecordBatch]],
+    *,
+    is_checked_later: bool = False,
+) -> dict[int, _Lane]:
+    failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
+    with participant.loader(replace(job.write, is_checked_later=is_checked_later), chunk_bytes) as loader:
         lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
-        with connections.snapshots.one_moment(), ExitStack() as order:
-            instance = connections.instance
-            give_up_order = (
-                (lambda: None) if job.keeps_first else lambda: order.enter_context(duck.unordered(instance))
+        with ExitStack() as order:
+
+            def give_up_order() -> None:
+                if not job.keeps_first and not job.table.is_distributed:
+                    order.enter_context(duck.unordered(connections.instance))
+
+            _feed(
+                pieces, lanes, failed, give_up_order, ends_in_turn=job.is_batch and job.table.is_distributed
             )
-            _feed(_pieces(connections, job, placement, batch_bytes), lanes, failed, give_up_order)
         _check(lanes.values())
-    return Loaded(
-        sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost(reader) for lane in lanes.values())
-    )
+    return lanes
+
+
+def _loaded(connections: SessionConnections, lanes: dict[int, _Lane]) -> Loaded:
+    lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
+    return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
 
 
 def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
@@ -97,15 +156,17 @@ def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
 
 
 def _feed(
-    batches: Generator[tuple[int, pa.RecordBatch], None, None],
+    batches: Iterator[tuple[int, pa.RecordBatch]],
     lanes: dict[int, _Lane],
     failed: threading.Event,
     give_up_order: Callable[[], None],
+    *,
+    ends_in_turn: bool,
 ) -> None:
     """Hand every batch to its lane, and wait until all lanes are done.
 
     give_up_order: called when the query has been planned, so that a LIMIT in it takes the rows that come first, and
-    before a writer starts.
+    before a writer starts. ends_in_turn: a group locks the keys of a batch when its rows end, which must be in order.
     """
     try:
         first = True
@@ -120,23 +181,24 @@ def _feed(
         failed.set()
         raise
     finally:
-        batches.close()
         # All first: a writer compresses most of its last rows only when it knows that they are the last.
         for lane in lanes.values():
             lane.end()
+            if ends_in_turn:
+                lane.join()
         for lane in lanes.values():
             lane.join()
 
 
 def _pieces(
-    connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
-) -> Generator[tuple[int, pa.RecordBatch], None, None]:
+    job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None
+) -> Iterator[tuple[int, pa.RecordBatch]]:
     """(shard, rows) pieces of the query's result, in order.
 
     With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
     """
     strategy, dealt = job.table.strategy, job.dealt
-    for batch in _numbered(connections, job, placement, batch_bytes):
+    for batch in numbered:
         rows = batch.select(range(batch.num_columns - 1))
         if isinstance(strategy, SpreadStrategy):
             yield from _gathered(deal(rows, dealt, strategy.shard_count))
@@ -168,7 +230,7 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
 
 def _numbered(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
-) -> Iterator[pa.RecordBatch]:
+) -> Generator[pa.RecordBatch, None, None]:
     """The rows with their shard numbers last, in batches of at most about `BATCH_ROWS`, none of them empty."""
     uploaded = connections.coordinators_rows
     if (
@@ -186,7 +248,8 @@ def _numbered(
     batches = duck.arrow_stream(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True
     )
-    yield from coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes)
+    with connections.snapshots.one_moment() if job.reads_tables else nullcontext(), closing(batches):
+        yield from coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes)
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

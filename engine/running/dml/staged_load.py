@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import Hashable, Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
@@ -24,6 +25,9 @@ from ...types import Column, Row, quote_identifier
 from .duplicate_keys import repeated_rows
 from .job import SHARD, Load, Loaded, no_shard
 from .returning_order import hash_of, in_order, without_mark
+
+if TYPE_CHECKING:
+    from ...participants.batches import LocalBatch
 
 _SAFE = re.compile(
     r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID|DATE|TIME"
@@ -42,8 +46,10 @@ def arrow_moves(columns: Iterable[Column]) -> bool:
     return all(_SAFE.fullmatch(column.type) for column in columns)
 
 
-def load_staged(connections: SessionConnections, participant: Participant, job: Load) -> Loaded:
-    """Run the job. Raises errors.Error."""
+def load_staged(
+    connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
+) -> Loaded:
+    """Run the job, as `load` does. Raises errors.Error."""
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
     strategy = job.table.strategy
@@ -54,10 +60,15 @@ def load_staged(connections: SessionConnections, participant: Participant, job: 
         with connections.snapshots.one_moment():
             count_given: int = duck.rows(reader, made, parameters_in(sql, job.parameters))[0][0]
         _check_placed(reader, stage, job)
+        if batch is not None:
+            batch.note_staged(reader, stage, SHARD)
+            batch.lock(refreshes=True)
         count = 0
         returned: list[tuple[Hashable, Row]] = []
         write = job.write
-        shards = sorted(shard for (shard,) in duck.rows(reader, f"SELECT DISTINCT {SHARD} FROM {stage}"))
+        shards = job.in_lock_order(
+            shard for (shard,) in duck.rows(reader, f"SELECT DISTINCT {SHARD} FROM {stage}")
+        )
         columns = participant.write(write, 0, None).columns if job.returning and not shards else ()
         for shard in shards:
             rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_as_given(job)}"

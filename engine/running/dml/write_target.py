@@ -17,9 +17,11 @@ class WriteTarget(LockedRows):
     """The rows of a table that a statement can read or write.
 
     turn: the placement that takes the rows, if they are `DealtRows`. breaks: the constraints that duckraft enforces and
-    the statement can violate; if there are any, change: what it does.
+    the statement can violate; if there are any, change: what it does. reads_tables: False if it is a batch that needs
+    no snapshot.
     """
 
     turn: int | None = None
     breaks: TableKeys = _NO_KEYS
     change: RowChange = _NO_CHANGE
+    reads_tables: bool = True

@@ -27,9 +27,9 @@ from ....storage.returning import Texts
 from ....storage.row_writes import Key
 from ....storage.settings import without_time
 from ....transactions.memtable import FLUSH_BYTES
-from ....transactions.row_cache import INEXACT, page_of
+from ....transactions.row_cache import page_of
 from ....transactions.transaction import State, Transaction
-from ....transactions.write_set import UNKNOWN
+from ....transactions.write_set import INEXACT, UNKNOWN
 from ....types import Parameters, Row
 from ... import derived_tables
 from ...context import Context
@@ -475,6 +475,8 @@ class _Execution:
         layout, stores = self._plan.table.layout, self._transactions.shared.stores
         own = transaction and transaction.write_sets.get(number)
         if own and (row := own.get(layout, key)) is not UNKNOWN:
+            if row is INEXACT:
+                raise UnsupportedError
             return row
         memtable, writer = stores[number].memtable, transaction and transaction.writers.get(number)
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache

@@ -1,0 +1,202 @@
+"""Loads into a local table that lock their keys instead of the table, so that producers do not wait for each other.
+
+A batch locks all its keys at once, or none. If it is a small insert whose constraints can be checked here, it then
+joins the transaction's write sets, and reaches DuckDB with the next flush of the memtables. In any doubt DuckDB writes
+it, and the usual checks raise the error. A bulk insert locks its keys after it has written its rows, which no other
+transaction can see until then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from ..catalog.model import Table
+from ..gateway.columns import described_columns
+from ..sharding.keys import types_of
+from ..shards.definitions import nullable_columns, text_of
+from ..storage import duck
+from ..storage.arriving import projected
+from ..storage.rows import ROWS_NAME
+from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql
+from ..transactions.hash_runs import NONE, Words, repeated
+from ..transactions.locks import Mode
+from ..transactions.mapped_keys import mapped_key, words_of
+from ..transactions.transactions import note_append, rows_of
+from ..transactions.write_set import Batches
+from ..types import quote_identifier
+from .capture import Captures
+from .interface import Write
+from .unique_checks import check_keys
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ..gateway.connections import SessionConnections
+    from ..gateway.gateway import Gateway
+
+MOST_LOCKED_ROWS = 1 << 23
+"""Beyond so many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
+_MOST_BUFFERED_BYTES = 2 << 20
+_READ_ROWS = 122_880
+
+
+class LocalBatch:
+    """One such load. Its transaction holds intention locks on the table. All methods raise errors.Error."""
+
+    def __init__(
+        self, gateway: Gateway, connections: SessionConnections, write: Write, *, is_upsert: bool
+    ) -> None:
+        self._gateway = gateway
+        self._transactions = connections.transactions
+        self._write = write
+        self._table = table = write.table
+        self._is_upsert = is_upsert
+        self._types = types_of(table.strategy.key) if table.shard_key else ()
+        given = {column.name.lower() for column in write.columns}
+        keys = [] if is_upsert else [mapped_key(table, key) for key in table.local_keys]
+        self._unique = [key for key in keys if given.issuperset(key.columns)]  # The other columns are NULL.
+        self._hashes: dict[int, list[list[Words]]] = {}
+        self._rows = self._transactions.shared.locks.batch_rows(self._transactions.open().id)
+        self._keys: dict[int, BatchKeys] = {}
+
+    def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Take the keys of rows whose last column is their shard, and pass the rows on."""
+        if (self._types or self._unique) and self._rows <= MOST_LOCKED_ROWS:
+            shard = quote_identifier(batch.schema.names[-1])
+            with self._transactions.shared.stores[self._table.homes[0]].key_maps.connect() as connection:
+                self._take(projected(connection, batch, self._select(shard)))
+        return batch
+
+    def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
+        """Take the keys of the rows in a table. shard: its column with their shard."""
+        for hashes in duck.arrow_stream(
+            connection, f"SELECT {self._select(shard)} FROM {stage}", None, _READ_ROWS
+        ):
+            self._take([hashes])
+
+    def _select(self, shard: str) -> str:
+        parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
+        return ", ".join(
+            [f"CAST(coalesce({shard}, 0) AS BIGINT)", *parts, *(key.row_hash for key in self._unique)]
+        )
+
+    def _take(self, hashed: Sequence[pa.RecordBatch]) -> None:
+        for batch in hashed:
+            self._rows += batch.num_rows
+            if not batch.num_rows or self._rows > MOST_LOCKED_ROWS:
+                continue
+            shards, *columns = map(words_of, batch.columns)
+            order = np.argsort(shards.astype(np.uint16), kind="stable")
+            width, counts = len(self._types), np.bincount(shards.view(np.int64))
+            columns = [combined(columns[:width]), *columns[width:]]
+            for shard, rows in enumerate(np.split(order, counts.cumsum()[:-1])):
+                if len(rows):
+                    self._hashes.setdefault(shard, []).append(
+                        [one[rows] if len(one) else one for one in columns]
+                    )
+
+    def lock(self, *, refreshes: bool) -> None:
+        """Lock the keys that were noted. refreshes: whether the writers must then see what others have committed."""
+        own, table, transaction = self._transactions, self._table, self._transactions.open()
+        for shard in range(len(table.placements)):
+            chunks = self._hashes.pop(shard, None) or [[NONE] * (1 + len(self._unique))]
+            shard_keys, *unique = (np.sort(np.concatenate(column)) for column in zip(*chunks, strict=True))
+            by_key = {key: hashes[hashes != 0] for key, hashes in zip(self._unique, unique, strict=True)}
+            self._keys[shard] = BatchKeys(self._types, shard_keys, None if self._is_upsert else by_key)
+        wanted = {rows_of(table, table.placements[shard]): keys for shard, keys in self._keys.items()}
+        if self._rows > MOST_LOCKED_ROWS or not own.shared.locks.acquire_batch(
+            transaction.id, wanted, own.lock_timeout_s
+        ):
+            self.lock_table()
+        for number in table.homes:
+            own.shared.stores[number].check()
+            note_append(transaction, table, number)
+        own.check_layout()
+        if refreshes:
+            own.snapshots.start_statement(table.homes)
+
+    def lock_table(self) -> None:
+        """Lock all rows instead of the keys."""
+        own, transaction = self._transactions, self._transactions.open()
+        self._keys.clear()
+        for number in self._table.homes:  # Otherwise two loads that do this would wait for each other.
+            own.shared.locks.release(transaction.id, rows_of(self._table, number), Mode.INTENTION_EXCLUSIVE)
+        for number in self._table.homes:
+            own.shared.lock(transaction, self._table, number, None, timeout_s=own.lock_timeout_s)
+
+    def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
+        """Put all rows, which are locked, into the write sets if they violate nothing. Return whether that was done."""
+        table, transaction = self._table, self._transactions.open()
+        if self._is_upsert or not self._keys or transaction.writers or transaction.write_sets:
+            return False
+        if sum(rows.nbytes for _, rows in pieces) > _MOST_BUFFERED_BYTES or not self._are_valid(pieces):
+            return False
+        if not all(self._are_new(shard) for shard, _ in pieces):
+            return False
+        self._gateway.sequences.settle()  # The commit of a write set does not.
+        names = tuple(map(quote_identifier, table.shard_key))
+        for shard, rows in pieces:
+            batches = Batches(names, self._keys[shard], ((self._write.sql(shard, ROWS_NAME), rows),))
+            transaction.write_set(table.placements[shard]).append(table.key, batches)
+        return True
+
+    def _are_valid(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
+        gateway, table = self._gateway, self._table
+        if gateway.shared(Captures).of(table) is not None or gateway.transactions.watches.covers(table.key):
+            return False
+        required, given = (
+            gateway.shared(_RequiredColumns).of(table),
+            [one.name for one in self._write.columns],
+        )
+        return required is not None and all(
+            name in given and not any(rows.column(given.index(name)).null_count for _, rows in pieces)
+            for name in required
+        )
+
+    def _are_new(self, shard: int) -> bool:
+        """Return whether it is certain that no two rows of a shard would have the same value of a key."""
+        store, keys = self._transactions.shared.stores[self._table.placements[shard]], self._keys[shard]
+        # The memtable comes first, because a flush may move its rows to DuckDB at any time.
+        if store.memtable.is_full or store.memtable.may_conflict(self._table.key, keys):
+            store.memtable.flush()
+        maps = store.key_maps.of(self._table.key)
+        return not any(
+            maps is None or len(repeated(hashes)) or maps.current(key).runs.may_have(hashes).any()
+            for key, hashes in (keys.unique or {}).items()
+        )
+
+    def check(self, counts: dict[int, int]) -> None:
+        """Check the keys of so many rows by shard, which are locked now, but whose writers may be older than that."""
+        own, table, transaction = self._transactions, self._table, self._transactions.open()
+        for shard, count in counts.items():
+            if count and table.local_keys:
+                number = table.placements[shard]
+                own.shared.show([number])
+                refresh = partial(own.snapshots.refresh, transaction, None, [number])
+                check_keys(transaction.writers[number], table, table.local_keys, count, refresh)
+
+
+class _RequiredColumns:
+    """The NOT NULL columns of the tables that have no constraint which only DuckDB can check."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: dict[tuple[str, str], tuple[Table, list[str] | None]] = {}
+
+    def of(self, table: Table) -> list[str] | None:
+        known = self._known.get(table.key)
+        if known is None or known[0] is not table:
+            known = self._known[table.key] = table, self._read(table)
+        return known[1]
+
+    def _read(self, table: Table) -> list[str] | None:
+        described = described_columns(self._gateway, table)
+        with self._gateway.asking(about_rows=False) as connection:
+            if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):
+                return None
+            nullable = nullable_columns(connection, table)
+        return [column.name for column in table.columns if column.name.lower() not in nullable]

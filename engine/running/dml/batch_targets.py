@@ -1,0 +1,83 @@
+"""Which loads lock their keys instead of their table (`participants/batches.py`)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.model import Table
+from ...gateway.columns import described_columns
+from ...gateway.connections.reach import sayer
+from ...lazy import regex
+from ...participants.lookup import participant_of
+from ...sql.classify import StatementKind
+from ...sql.fingerprint import number_parameters
+from ...sql.insert import InsertParts, parse_insert
+from ...sql.isolation import Isolation
+from ...sql.statement import Statement
+from ..context import Context
+from .conflict import computed_conflict
+from .job import without_returning
+from .keys.conflicts import kept_conflict
+from .write_target import WriteTarget
+
+_SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
+
+
+def as_batch(
+    context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
+) -> tuple[WriteTarget, ...]:
+    """Return the targets of a statement, marked as a batch if it can be one. Raises errors.Error."""
+    if len(targets) != 1 or targets[0].keys is not None or targets[0].breaks:
+        return targets
+    table, transaction = targets[0].table, context.connections.transactions.open()
+    isolation = context.default_isolation if transaction.implicit else transaction.isolation
+    if isolation is not Isolation.READ_COMMITTED or transaction.defines or not _takes_batches(context, table):
+        return targets
+    read = source_tables(context, statement)
+    # Rows that depend on the target's, such as max(id) + 1, must not be computed by two statements at once.
+    if read is None or table.key in read:
+        return targets
+    parts = (
+        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
+    )
+    if parts is not None and parts.resolves and not _resolves_on_shards(context, table, parts):
+        return targets
+    if table.is_reference and (table.is_distributed or (parts is not None and parts.is_values)):
+        return targets
+    return (replace(targets[0], shards=table.homes, is_batch=True, reads_tables=bool(read)),)
+
+
+def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:
+    """Return the keys of the tables from which a load may take its rows; None if unknown, or if it is no load."""
+    if statement.kind is StatementKind.COPY_FROM:
+        return set()
+    parts = (
+        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
+    )
+    if parts is None or context.has_own_macros:
+        return None
+    catalog = context.gateway.placed
+    says = sayer(f"{parts.query}\n{parts.tail}" if _SUBQUERY.search(parts.tail) else parts.query, catalog)
+    if any(map(says, context.temporaries)):  # One may be a view.
+        return None
+    return {key for key in catalog.tables if says(key[1])}
+
+
+def _takes_batches(context: Context, table: Table) -> bool:
+    """Return whether the values of a table's local keys can be read from new rows. A group decides for itself."""
+    if table.is_distributed:
+        return True
+    generated = described_columns(context.gateway, table).generated
+    return table.has_bare_shards and all(
+        name and name not in generated for key in table.local_keys for name in key.columns
+    )
+
+
+def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:
+    gateway = context.gateway
+    return (
+        bool(table.shard_key)
+        and not kept_conflict(gateway, table, parts)
+        and participant_of(gateway, context.connections, table).can_evaluate(without_returning(parts.tail))
+        and computed_conflict(gateway, table, parts) is None
+    )

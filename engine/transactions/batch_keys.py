@@ -1,0 +1,100 @@
+"""The keys of a batch of rows on one shard, as sorted hashes: what the batch locks, and how a memtable finds it.
+
+Rows are locked by their shard key, so its hash has the same value in SQL and in Python. Hashes that collide only make
+a transaction wait, or take a slower path.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from ..lazy import dataclass
+from ..sharding.key_types import KeyType
+from ..sharding.stable_hash import MASK_64, NULL_HASH
+from .hash_runs import NONE, Words, contains
+from .mapped_keys import MappedKey
+
+_NARROW_INTEGERS = frozenset(
+    {"TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER"}
+)
+_MULTIPLIER = 0x9E37_79B9_7F4A_7C15
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class BatchKeys:
+    """types: those of the shard key. shard_keys: the hashes of its values.
+
+    unique: for each local key, the hashes that a key map has of its values. An upsert has None instead, because it
+    locks its shard keys against all other batches. Plain inserts may share shard keys.
+    """
+
+    types: tuple[KeyType, ...]
+    shard_keys: Words
+    unique: Mapping[MappedKey, Words] | None
+
+    def __len__(self) -> int:
+        return max(map(len, (self.shard_keys, *(self.unique or {}).values())))
+
+    def has(self, key: Sequence[Any]) -> bool:
+        """Return whether a row may have this shard key, which is in its canonical form."""
+        if not self.types:
+            return False
+        wanted = 0
+        for kind, part in zip(self.types, key, strict=True):
+            wanted = wanted * _MULTIPLIER + _part_hash(kind, part) & MASK_64
+        return bool(contains(self.shard_keys, np.array([wanted], np.uint64))[0])
+
+    def overlaps(self, other: BatchKeys) -> bool:
+        """Return whether two batches may write the same row, or add the same value to a key."""
+        if self.unique is None or other.unique is None:
+            return _intersect(self.shard_keys, other.shard_keys)
+        return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
+
+    def union(self, other: BatchKeys) -> BatchKeys:
+        """Return the keys of both batches, which must be both upserts or both plain inserts."""
+        own, more = self.unique or {}, other.unique or {}
+        unique = {key: _merged(own.get(key, NONE), more.get(key, NONE)) for key in {*own, *more}}
+        shard_keys = _merged(self.shard_keys, other.shard_keys)
+        return BatchKeys(self.types, shard_keys, None if self.unique is None else unique)
+
+
+def part_hash_sql(kind: KeyType, column: str) -> str:
+    """Return SQL for the hash of one column of a shard key. The commonest types get 64 bits, the others 32."""
+    if kind.name in _NARROW_INTEGERS:
+        return f"coalesce(CAST({column} AS BIGINT), {NULL_HASH})"
+    if kind.name == "UUID":
+        halves = (
+            f"CAST(CAST({column} AS UHUGEINT) {half} AS UBIGINT)"
+            for half in (">> 64", f"& {MASK_64}::UHUGEINT")
+        )
+        return f"coalesce(system.main.xor({', '.join(halves)}), {NULL_HASH})"
+    return f"CAST({kind.hash_sql(column)} AS UBIGINT)"
+
+
+def combined(parts: Sequence[Words]) -> Words:
+    """Return the hashes of shard keys from those of their columns."""
+    hashes = parts[0] if parts else NONE
+    for part in parts[1:]:
+        hashes = hashes * np.uint64(_MULTIPLIER) + part
+    return hashes
+
+
+def _part_hash(kind: KeyType, canonical: Any) -> int:
+    if canonical is None:
+        return NULL_HASH
+    if kind.name in _NARROW_INTEGERS:
+        return int(canonical)
+    return int(canonical >> 64 ^ canonical) if kind.name == "UUID" else kind.hash(canonical)
+
+
+def _intersect(one: Words, other: Words) -> bool:
+    return bool((contains(one, other) if len(one) > len(other) else contains(other, one)).any())
+
+
+def _merged(one: Words, other: Words) -> Words:
+    both = np.concatenate([one, other])
+    both.sort(kind="stable")
+    return both

@@ -1,0 +1,89 @@
+"""The keys that batches have locked. An entry of the lock table for each would cost more than writing the rows.
+
+A transaction with batches on a shard holds one resource of its own there, `batch_of`. Whoever needs one of their keys
+waits for that resource, so timeouts and deadlock detection work as for any lock. This is not safe for threads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from typing import TYPE_CHECKING, cast
+
+from .locks import LockTable, Resource
+
+if TYPE_CHECKING:
+    from .batch_keys import BatchKeys
+
+
+def batch_of(owner: str, rows: Resource) -> Resource:
+    """Return the resource for a transaction's batches. rows: that of a table's rows on a shard."""
+    return ("batch", *rows[1:], owner)
+
+
+def turn_of(owner: str) -> Resource:
+    """Return the resource that a transaction holds while it waits for a key in a batch."""
+    return ("turn", owner)
+
+
+def rows_of_batch(resource: Resource) -> Resource | None:
+    """Return the `rows` that `batch_of` was given, or None for another kind of resource."""
+    return ("rows", *resource[1:-1]) if resource[0] == "batch" else None
+
+
+class BatchLocks:
+    """held: by `rows` and transaction, the keys of its batches, where None stands for all keys.
+
+    wanted: by transaction, the key for which it waits. Inserts that share a shard key could otherwise starve it.
+    """
+
+    def __init__(self, table: LockTable) -> None:
+        self._table = table
+        self.held: dict[Hashable, dict[str, list[BatchKeys | None]]] = {}
+        self.wanted: dict[str, Resource] = {}
+
+    def blocker_of_key(self, owner: str, resource: Resource) -> Resource | None:
+        """Return what a transaction must wait for before it locks a resource, if that is a key in another's batch."""
+        for blocker, keys in self._of_others(owner, cast("Resource", resource[0])):
+            if keys is None or keys.has(cast("Resource", resource[1])):
+                return blocker
+        return None
+
+    def blocker_of_batch(self, owner: str, wanted: Mapping[Resource, BatchKeys]) -> Resource | None:
+        """Return what a transaction must wait for before it locks these keys: another batch, or a single key."""
+        for rows, own in wanted.items():
+            for blocker, keys in self._of_others(owner, rows):
+                if keys is None or keys.overlaps(own):
+                    return blocker
+        singles = [(key, key) for key in self._table.held_by_others(owner)]
+        if not any(owner in owners for owners in self.held.values()):  # Otherwise they may be waiting for it.
+            singles += [(key, turn_of(other)) for other, key in self.wanted.items()]
+        for key, blocker in singles:
+            found = wanted.get(cast("Resource", key[0]))
+            if found is not None and found.has(cast("Resource", key[1])):
+                return blocker
+        return None
+
+    def add(self, owner: str, rows: Resource, keys: BatchKeys | None) -> None:
+        """Record that a transaction has locked keys."""
+        known = self.held.setdefault(rows, {}).setdefault(owner, [])
+        while keys is not None and known and (last := known[-1]) is not None:
+            if len(last) > 2 * len(keys) or (last.unique is None) != (keys.unique is None):
+                break
+            keys = last.union(keys)
+            known.pop()
+        known.append(keys)
+
+    def count(self, owner: str) -> int:
+        """Return how many rows a transaction's batches have."""
+        return sum(len(keys or ()) for owners in self.held.values() for keys in owners.get(owner, ()))
+
+    def release(self, owner: str) -> None:
+        """Forget a transaction's keys."""
+        for rows, owners in list(self.held.items()):
+            if owners.pop(owner, None) is not None and not owners:
+                del self.held[rows]
+
+    def _of_others(self, owner: str, rows: Resource) -> Iterator[tuple[Resource, BatchKeys | None]]:
+        for other, batches in self.held.get(rows, {}).items():
+            if other != owner:
+                yield from ((batch_of(other, rows), keys) for keys in batches)
