@@ -334,7 +334,7 @@ def _moot_alerts(gateway: Gateway) -> set[str]:
 def _locate(
     gateway: Gateway, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]
 ) -> set[int] | None:
-    from .constraints.filters import locate  # Late: few tables have such keys.
+    from .constraints.locator import locate  # Late: few tables have such keys.
 
     located = locate(gateway, table, key, values)
     return None if located is None else located.shards

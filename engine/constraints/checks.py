@@ -22,9 +22,9 @@ from ..lazy import dataclass
 from ..participants.interface import ValueWait
 from ..participants.unique_checks import duplicate_error
 from ..transactions.key_locks import Purpose, ValueLock
-from .filters import Filters, Loaded, hashed
 from .finder import Finder, all_shards, asking, numbered, shards_of
 from .kept import FEW, KeptKeys, Key, Link, Unique, Value
+from .locator import maps_of, shards_with
 
 _MOST_SORTED = 1 << 24
 """So many hashes are in memory at a time, twice: 256 MB."""
@@ -34,13 +34,13 @@ _MOST_SORTED = 1 << 24
 class UniqueCheck:
     """Values have come to a unique key. placed: each with its shard, once for each row; None if they are many.
 
-    loaded: if they are many and came by an INSERT, its rows.
+    written: if they are many, and all in rows that the transaction's writers have, at most how many.
     """
 
     finder: Finder
     unique: Unique
     placed: tuple[tuple[int, Value], ...] | None
-    loaded: Loaded | None = None
+    written: int | None = None
 
     @property
     def about(self) -> Hashable:
@@ -61,29 +61,51 @@ class UniqueCheck:
         """A check for both."""
         placed = None if self.placed is None or other.placed is None else self.placed + other.placed
         is_few = placed is not None and len(placed) <= FEW
-        return replace(self, placed=placed if is_few else None, loaded=None)
+        return replace(self, placed=placed if is_few else None, written=None)
 
     def outlasting(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
         """As in `Check`."""
-        return None if is_affected(self.unique.key.table.name) else replace(self, loaded=None)
+        return None if is_affected(self.unique.key.table.name) else replace(self, written=None)
 
     def run(self) -> None:
         """Raise IntegrityError if two rows have one of the values."""
         if self.placed is not None:
             _refuse_repeated(self.unique, self._count(self.placed))
             return
-        filters, key = self.finder.gateway.shared(Filters), self.unique.key
-        loaded = None if self.unique.definition.deferrable else self.loaded
-        is_filtered = loaded is not None and filters.want_for(self.unique, loaded)
         lock_unique(self.finder, self.unique, None)
-        suspects = filters.note_load(self.finder, self.unique, loaded) if loaded and is_filtered else None
-        if loaded is None or suspects is None or len(suspects) > FEW:
-            filters.forget(self.unique)
+        suspects = self._suspects()
+        if suspects is None:
             check_unique(self.finder, self.unique)
-        elif suspects:
-            is_suspect = f"{key.present} AND {hashed(key)} IN ({', '.join(map(str, suspects))})"
-            queries = loaded.asking(f"DISTINCT {', '.join(key.texts)}", is_suspect)
-            _refuse_repeated(self.unique, self.finder.count(key, self.finder.rows(key.table, queries)))
+        else:
+            _refuse_repeated(self.unique, self.finder.count(self.unique.key, suspects))
+
+    def _suspects(self) -> list[Value] | None:
+        """Return the few of the many new values that the key maps cannot prove unique; None to check all rows."""
+        import numpy as np
+
+        from ..transactions.hash_runs import NONE, repeated
+
+        finder, table = self.finder, self.unique.key.table
+        if (
+            self.written is None
+            or self.written > _MOST_SORTED
+            or not (found := maps_of(finder.gateway, self.unique))
+        ):
+            return None
+        key, maps = found
+        if not any(one.is_large() for one in maps):
+            return None
+        scans = asking(finder.written(table), key.row_hash, self.unique.key.present, ())
+        hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *one) for one in scans.items())]))
+        finder.transactions.shared.show(table.homes)
+        known = (hashes[one.current(key).runs.may_have(hashes)] for one in maps)
+        suspects = np.concatenate([repeated(hashes), *known])
+        if not 0 < len(suspects) <= FEW:
+            return None if len(suspects) else []
+        is_suspect = f"{key.row_hash} IN ({', '.join(map(str, suspects.tolist()))})"
+        return finder.rows(
+            table, asking(scans, f"DISTINCT {', '.join(self.unique.key.texts)}", is_suspect, ())
+        )
 
     def would_hold(self) -> bool:
         """As `run`, before a row has the value: whether none has it."""
@@ -91,21 +113,15 @@ class UniqueCheck:
 
     def _count(self, placed: Sequence[tuple[int, Value]]) -> Counter[Value]:
         """Lock the values; how many rows have those of them that may be there twice."""
-        filters = self.finder.gateway.shared(Filters)
-        rows = Counter(value for _, value in placed)
-        filters.want(self.unique)
-        lock_unique(self.finder, self.unique, rows)
-        known = {value: filters.shards(self.unique, value) for value in rows}
-        filters.note(self.unique, placed)
-        doubtful = {value for value, shards in known.items() if shards != [] or rows[value] > 1}
-        if not doubtful:
-            return Counter()
-        self.finder.transactions.write_sets.spill()
-        shards: set[int] | None = None
-        if all(known[value] is not None for value in doubtful):
-            shards = {shard for value in doubtful for shard in known[value] or ()}
-            shards.update(shard for shard, value in placed if value in doubtful)
-        return self.finder.count(self.unique.key, doubtful, shards)
+        finder, key, values = self.finder, self.unique.key, {value for _, value in placed}
+        lock_unique(finder, self.unique, values)
+        shards = shards_with(finder.gateway, self.unique, values)
+        own = finder.transactions.open().write_sets.values()
+        if shards != set() or any(one.may_have(key.table.key, values) for one in own):
+            finder.transactions.write_sets.spill()
+        if shards is None:
+            return finder.count(key, values)
+        return finder.count(key, values, {*shards, *finder.written(key.table)}, only_new=not shards)
 
 
 @dataclass(frozen=True, slots=True)

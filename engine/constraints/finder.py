@@ -50,15 +50,27 @@ class Finder:
         self._altering = altering
 
     def count(
-        self, key: Key, values: Collection[Value], shards: Collection[int] | None = None
+        self,
+        key: Key,
+        values: Collection[Value],
+        shards: Collection[int] | None = None,
+        *,
+        only_new: bool = False,
     ) -> Counter[Value]:
-        """How many rows have each of some values. shards: where they may be, if that is known. Raises errors.Error."""
-        if not values:
+        """How many rows have each of some values. Raises errors.Error.
+
+        shards: where they may be, if that is known. only_new: whether only rows that the transaction has added count.
+        """
+        if not values or shards == set():
             return Counter()
         parameters: list[object] = []
         condition = key.among(values, parameters)
         return self.count_where(
-            key, condition, parameters, shards_of(key, values) if shards is None else shards
+            key,
+            condition,
+            parameters,
+            shards_of(key, values) if shards is None else shards,
+            () if only_new else None,
         )
 
     def has_all(self, key: Key, values: Collection[Value]) -> bool:
@@ -74,13 +86,18 @@ class Finder:
         return len(self.rows(key.table, queries, parameters)) >= len(values)
 
     def count_where(
-        self, key: Key, condition: str, parameters: Parameters, shards: Collection[int]
+        self,
+        key: Key,
+        condition: str,
+        parameters: Parameters,
+        shards: Collection[int],
+        after: Mark | None = None,
     ) -> Counter[Value]:
         """How many rows of these shards have each value, of those for which a condition holds."""
         select = f"{', '.join(key.texts)}, count(*)"
         found: Counter[Value] = Counter()
         for *value, rows in self.rows(
-            key.table, asking(shards, select, f"{condition} GROUP BY ALL"), parameters
+            key.table, asking(shards, select, f"{condition} GROUP BY ALL", after), parameters
         ):
             found[tuple(value)] += rows
         return found

@@ -20,7 +20,7 @@ from ..sharding.keys import types_of
 from ..shards.definitions import nullable_columns, text_of
 from ..storage import duck
 from ..storage.arriving import projected
-from ..storage.rows import ROWS_NAME
+from ..storage.rows import ROWS_NAME, compact
 from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql
 from ..transactions.hash_runs import NONE, Words, repeated
 from ..transactions.locks import Mode
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 MOST_LOCKED_ROWS = 1 << 23
 """Beyond so many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
-_MOST_BUFFERED_BYTES = 2 << 20
 _READ_ROWS = 122_880
 
 
@@ -62,6 +61,7 @@ class LocalBatch:
         self._hashes: dict[int, list[list[Words]]] = {}
         self._rows = self._transactions.shared.locks.batch_rows(self._transactions.open().id)
         self._keys: dict[int, BatchKeys] = {}
+        self._is_locked = False
 
     def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Take the keys of rows whose last column is their shard, and pass the rows on."""
@@ -99,9 +99,22 @@ class LocalBatch:
                         [one[rows] if len(one) else one for one in columns]
                     )
 
+    def lock_first(self, *, has_all_rows: bool) -> bool:
+        """Lock what can be locked before the rows are written. Return whether `check` has to follow the writing."""
+        own = self._transactions
+        if has_all_rows:
+            self.lock(refreshes=self._is_upsert)
+            return bool(own.open().writers) and not self._is_upsert
+        if own.shared.wal is None and own.explicit is None:
+            self._lock_table()  # Nothing records the rows, so `check` could not repeat them on a newer snapshot.
+            self._rows = MOST_LOCKED_ROWS + 1
+            return False
+        return True
+
     def lock(self, *, refreshes: bool) -> None:
         """Lock the keys that were noted. refreshes: whether the writers must then see what others have committed."""
         own, table, transaction = self._transactions, self._table, self._transactions.open()
+        self._is_locked = True
         for shard in range(len(table.placements)):
             chunks = self._hashes.pop(shard, None) or [[NONE] * (1 + len(self._unique))]
             shard_keys, *unique = (np.sort(np.concatenate(column)) for column in zip(*chunks, strict=True))
@@ -111,7 +124,7 @@ class LocalBatch:
         if self._rows > MOST_LOCKED_ROWS or not own.shared.locks.acquire_batch(
             transaction.id, wanted, own.lock_timeout_s
         ):
-            self.lock_table()
+            self._lock_table()
         for number in table.homes:
             own.shared.stores[number].check()
             note_append(transaction, table, number)
@@ -119,7 +132,7 @@ class LocalBatch:
         if refreshes:
             own.snapshots.start_statement(table.homes)
 
-    def lock_table(self) -> None:
+    def _lock_table(self) -> None:
         """Lock all rows instead of the keys."""
         own, transaction = self._transactions, self._transactions.open()
         self._keys.clear()
@@ -133,15 +146,18 @@ class LocalBatch:
         table, transaction = self._table, self._transactions.open()
         if self._is_upsert or not self._keys or transaction.writers or transaction.write_sets:
             return False
-        if sum(rows.nbytes for _, rows in pieces) > _MOST_BUFFERED_BYTES or not self._are_valid(pieces):
+        if not self._are_valid(pieces):
             return False
         if not all(self._are_new(shard) for shard, _ in pieces):
             return False
         self._gateway.sequences.settle()  # The commit of a write set does not.
         names = tuple(map(quote_identifier, table.shard_key))
-        for shard, rows in pieces:
-            batches = Batches(names, self._keys[shard], ((self._write.sql(shard, ROWS_NAME), rows),))
-            transaction.write_set(table.placements[shard]).append(table.key, batches)
+        for shard in {shard for shard, _ in pieces}:
+            sql = self._write.sql(shard, ROWS_NAME)
+            inserts = tuple((sql, compact(rows)) for number, rows in pieces if number == shard)
+            transaction.write_set(table.placements[shard]).append(
+                table.key, Batches(names, self._keys[shard], inserts)
+            )
         return True
 
     def _are_valid(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
@@ -170,7 +186,9 @@ class LocalBatch:
         )
 
     def check(self, counts: dict[int, int]) -> None:
-        """Check the keys of so many rows by shard, which are locked now, but whose writers may be older than that."""
+        """Check the keys of so many rows by shard, whose writers may be older than their locks."""
+        if not self._is_locked:
+            self.lock(refreshes=False)
         own, table, transaction = self._transactions, self._table, self._transactions.open()
         for shard, count in counts.items():
             if count and table.local_keys:

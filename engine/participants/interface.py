@@ -62,7 +62,8 @@ class Write:
 
     sql: its text without RETURNING, for a shard and the relation that has the rows. returning: that clause, or empty.
     is_whole: all rows of a shard must go into one statement, since later ones would see the effect of earlier ones.
-    is_checked_later: the caller of `loader` checks the local keys itself.
+    is_checked_later: the caller of `loader` checks the local keys itself. is_serial: it has all rows, and loads one
+    shard after the other, in the order of their locks.
     """
 
     table: Table
@@ -72,6 +73,7 @@ class Write:
     returning: str = ""
     is_whole: bool = False
     is_checked_later: bool = False
+    is_serial: bool = False
 
     @property
     def no_rows(self) -> str:
@@ -114,6 +116,9 @@ class Participant(Protocol):
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
         """Run a statement on the rows of a query of the session's gateway connection, or for None on no rows."""
+
+    def prepare_load(self, table: Table) -> None:
+        """Do what `loader` would need the gateway connection for, before the load's query occupies that."""
 
     def loader(self, write: Write, chunk_bytes: int) -> AbstractContextManager[Loader]:
         """Around a bulk load, which returns no rows. chunk_bytes: how much each shard may buffer."""

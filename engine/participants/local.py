@@ -11,6 +11,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
@@ -22,13 +23,17 @@ from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
 from ..sql.determinism import mentions_time_zone
+from ..sql.equalities import Equalities, equalities
 from ..sql.parameters import parameters_in
+from ..sql.reader import Reader
 from ..storage import duck
 from ..storage.arriving import arriving
 from ..storage.operations import Operation
 from ..storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts
 from ..storage.settings import Settings, without_time
 from ..transactions import key_locks
+from ..transactions.key_lookups import find_candidates
+from ..transactions.key_map import KeyMaps
 from ..transactions.locks import Mode
 from ..transactions.transactions import rows_of
 from ..types import Parameters, Row, quote_identifier
@@ -64,6 +69,7 @@ class LocalParticipant:
         self._connections = connections
         self._transactions = connections.transactions
         self._altering = altering
+        self._load_settings: Settings | None = None
 
     @contextmanager
     def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
@@ -164,6 +170,10 @@ class LocalParticipant:
                 capture.finish(self._transactions, has_changed=bool(results))
         return combined("", results)
 
+    def prepare_load(self, table: Table) -> None:
+        del table
+        self._load_settings = self._connections.deviating(self._gateway.settings_version)
+
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
         table, captures = write.table, list[ShardCapture]()
@@ -248,7 +258,9 @@ class LocalParticipant:
 
     def _settings(self, table: Table, sql: str, parameters: Parameters) -> Settings:
         """The settings with which a statement is to be replayed."""
-        found = self._connections.deviating(self._gateway.settings_version)
+        found = self._load_settings
+        if found is None:
+            found = self._connections.deviating(self._gateway.settings_version)
         if found and not mentions_time_zone(sql, (column.type for column in table.columns), parameters):
             return without_time(found)
         return found
@@ -305,6 +317,23 @@ class LocalParticipant:
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
     ) -> list[Row]:
+        if scans and self._altering is None:
+            own, stores = self._transactions, self._transactions.shared.stores
+            maps = [stores[table.placements[shard]].key_maps for shard in scans]
+            epochs, equal = [one.epoch for one in maps], _common_equalities(scans)
+            if found := equal and find_candidates(
+                maps, table.key, equal, parameters, own.deviating, own.snapshot_tick
+            ):
+                narrowed = {
+                    shard: replace(scan, condition=f"{rows.condition()} AND {scan.condition}")
+                    for (shard, scan), rows in zip(scans.items(), found, strict=True)
+                }
+                result = self._scan(table, narrowed, parameters, flushes=flushes)
+                if all(map(KeyMaps.is_unchanged, maps, epochs)):
+                    return result
+        return self._scan(table, scans, parameters, flushes=flushes)
+
+    def _scan(self, table: Table, scans: Scans, parameters: Parameters, *, flushes: bool) -> list[Row]:
         own, others = self._parted(table, scans, in_snapshot=True, flushes=flushes)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
@@ -371,6 +400,14 @@ class LocalParticipant:
             [(connection, queries[shard]) for shard, connection in own.items()],
             [query for shard, query in queries.items() if shard not in own],
         )
+
+
+def _common_equalities(scans: Scans) -> Equalities:
+    condition, *others = {scan.condition for scan in scans.values()}
+    if others or all(scan.after is not None for scan in scans.values()):
+        return {}
+    reader = Reader(condition)
+    return equalities(reader, 0, reader.find(0, "GROUP", "LIMIT") or reader.end, [""])
 
 
 def _scan_sql(table: Table, shard: int, scan: Scan) -> str:

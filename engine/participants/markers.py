@@ -23,6 +23,8 @@ NUMBERED = '"duckraft with rowid"'
 LOCKED = " /* rows locked */"
 """After the first word of DML: the transaction holds the locks of all rows that it writes."""
 
+TAKES_BATCHES = " /* takes batches */"
+"""Ends a group's answer to `placement`: it locks the keys of a load, and not the table."""
 FOR_DDL = " /* for DDL */"
 """After LOCK: the tables are locked as DDL locks them. Groups of earlier releases take an ordinary lock."""
 

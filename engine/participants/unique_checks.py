@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import KeyKind, Table, UniqueKey
 from ..errors import Error, IntegrityError, Violated
+from ..gateway.columns import described_columns
 from ..shards.definitions import constraints_of, unique_indexes
 from ..shards.names import table_on
 from ..storage import duck, settings
@@ -39,6 +40,16 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
         ]
         indexes = unique_indexes(connection, table)
     return [*(UniqueKey(one.name, KeyKind(one.kind), one.columns) for one in constraints), *indexes]
+
+
+def takes_batches(gateway: Gateway, table: Table) -> bool:
+    """Return whether the values of a table's local keys can be read from new rows. A group decides for itself."""
+    if table.is_distributed:
+        return True
+    generated = described_columns(gateway, table).generated
+    return table.has_bare_shards and all(
+        name and name not in generated for key in table.local_keys for name in key.columns
+    )
 
 
 def check_keys(

@@ -186,9 +186,9 @@ def _whole_rows(table: Table, described: Described, parts: InsertParts) -> str |
         if not rows or any(len(row) != len(given) for row in rows):
             return None
         query = "VALUES " + ", ".join(f"({', '.join(map(typed, given, row))})" for row in rows)
+    values = {name: f"given.c{at}" for at, name in enumerate(given)}
     columns = [
-        f"{typed(name, f'given.c{given.index(name)}' if name in given else None)} AS {quote_identifier(one.column.name)}"
-        for name, one in known.items()
+        f"{typed(name, values.get(name))} AS {quote_identifier(known[name].column.name)}" for name in known
     ]
     columns += [f"system.main.row_number() OVER () AS {_POSITION}"] * (parts.listed_rows != 1)
     aliases = ", ".join(f"c{at}" for at in range(len(given)))

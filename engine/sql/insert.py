@@ -9,6 +9,7 @@ from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .reader import Reader, assignments
+from .remembering import by_text
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +137,7 @@ def without_conflict_target(text: str) -> str:
     return text[:start] + "(a)".ljust(end - start) + text[end:]
 
 
+@by_text
 def parse_insert(text: str) -> InsertParts | None:
     """Take apart an INSERT."""
     lexemes = significant(text)

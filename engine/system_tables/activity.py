@@ -104,6 +104,8 @@ def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None,
             return "rows", schema, table, shard, None
         case (("rows", str(schema), str(table), int(shard)), key):
             return "key", schema, table, shard, key_text(key)
+        case ("batch", str(schema), str(table), int(shard), _):
+            return "batch", schema, table, shard, None
         case ("keys" | "relation" as kind, str(schema), str(table)):
             return str(kind), schema, table, None, None
         case (("keys", str(schema), str(table)), (columns, *value)):

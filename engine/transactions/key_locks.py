@@ -10,9 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
-from ..catalog.model import Table
 from ..errors import SerializationError
 from ..lazy import dataclass
 from .locks import Mode, Resource
@@ -95,15 +94,6 @@ def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | N
     for resource, mode in [(lock.whole, Mode.INTENTION_SHARED), *parts]:
         locks.acquire(owner, resource, mode, timeout_s=timeout_s)
         locks.release(owner, resource, mode)
-
-
-def locked_values(locks: Locks, table: Table, name: str) -> list[Value] | None:
-    """The values of a unique key that anybody has locked; None if somebody has all."""
-    whole = ValueLock(Purpose.UNIQUE, table.key, name, None).whole
-    held = [one for one in locks.snapshot() if one.granted]
-    if any(one.resource == whole and one.mode is Mode.EXCLUSIVE for one in held):
-        return None
-    return [cast("Value", one.resource[1]) for one in held if one.resource[0] == whole]
 
 
 def referred(resource: Resource, mode: Mode) -> Locked | None:

@@ -6,17 +6,52 @@ no map is used.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from itertools import product
 from math import prod
 
+from ..errors import DataError, ProgrammingError
 from ..sql.equalities import Equalities
 from ..sql.parameters import parameters_in
 from ..storage import duck
+from ..storage.settings import Settings, in_force
 from ..types import INTEGER_TYPES, Parameters, quote_string
-from .key_map import LISTED_ROWIDS, TableMaps
+from .key_map import LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
+from .write_set import TableKey
 
 _MOST_JOINED = 1 << 14
+
+
+def find_candidates(
+    shards: Sequence[KeyMaps],
+    table: TableKey,
+    equal: Equalities,
+    parameters: Parameters,
+    deviating: Callable[[], Settings],
+    tick: int | None,
+) -> list[Candidates]:
+    """Return the rows of each shard that may satisfy equalities, or nothing if a scan is needed. Raises errors.Error.
+
+    deviating: gives the reader's settings. tick: as in `TableMaps.as_of`, or None if it takes its snapshot afterwards.
+    """
+    maps = [found for one in shards if (found := one.of(table)) is not None]
+    try:
+        if len(maps) < len(shards) or not any(one.is_large() for one in maps):
+            return []
+        key = key_for(maps[0], equal)
+        if key is None or not all(key in one.keys for one in maps):
+            return []
+        own = deviating() if any("TIME" in kind or kind == "DATE" for kind in key.types) else ()
+        with shards[0].connect() as connection, in_force(connection, own):
+            hashes = wanted_hashes(connection, key, equal, parameters)
+        if hashes is None:
+            return []
+        states = (one.current(key) if tick is None else one.as_of(key, tick) for one in maps)
+        rows = [known for state in states if (known := state.candidates(hashes))]
+    except (ProgrammingError, DataError):  # The statement is wrong, or DDL has just changed its table.
+        return []
+    return rows if len(rows) == len(maps) else []
 
 
 def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
@@ -47,7 +82,7 @@ def _is_exact(value: str, kind: str) -> str:
     """Return SQL for whether a column of this type equals a value only if it is that value, cast to the type."""
     kinds = {kind} if kind == "JSON" else {kind, "VARCHAR"}
     if kind in INTEGER_TYPES and kind != "UHUGEINT":
-        kinds |= {"SMALLINT", "INTEGER", "BIGINT"}
+        kinds |= {"SMALLINT", "INTEGER", "BIGINT", "HUGEINT"}
     is_typed = f"system.main.typeof({value}) IN ({', '.join(map(quote_string, sorted(kinds)))})"
     return (
         f"{is_typed} AND system.main.current_setting('default_collation') = ''"

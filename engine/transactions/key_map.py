@@ -10,21 +10,24 @@ Four rules prevent that:
 3. A checkpoint frees the rowids of a deleted tail for reuse, so `after_checkpoint` uncovers them before any write.
 4. DDL on a table drops its maps.
 
-A map may lack rows that were deleted before it was extended. It does not serve older snapshots, except for rows that
-the reader has locked. All classes are safe for threads, and their methods raise errors.Error.
+A map may lack rows that were deleted before it was extended. An older snapshot therefore needs `as_of`, except for
+rows that its transaction has locked. All classes are safe for threads, and their methods raise errors.Error.
 """
 
 from __future__ import annotations
 
+import itertools
+import math
 import threading
+from collections import deque
 from collections.abc import Callable, Collection, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..catalog.model import Catalog, Definition, Table
-from ..errors import Error, invariant
+from ..errors import Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
 from ..types import quote_string
@@ -42,6 +45,10 @@ LISTED_ROWIDS = 64
 """DuckDB skips vectors by a list of up to so many rowids. For more, a semi-join is faster."""
 _BRANCHES = 3
 _RECOUNT_ASKS = 64
+_REMEMBERED = 1024
+
+tick = itertools.count(1).__next__
+"""A logical clock, which orders the beginnings of transactions and the changes of shards."""
 
 Connect = Callable[[], AbstractContextManager[duck.Connection]]
 
@@ -101,6 +108,8 @@ class TableMaps:
         self._locks = {key: threading.Lock() for key in keys}
         self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
         """Each map, after the number of the shard's commits that it includes."""
+        self._history = {key: deque[tuple[float, int]](maxlen=_REMEMBERED) for key in keys}
+        """How much each map has covered, after the tick of the last change that it may have seen by then."""
         self._is_large = False
         self._counted_at = (-1, -1)
         self._asks = 0
@@ -114,7 +123,8 @@ class TableMaps:
         )
         if is_due and not self._is_large:
             self._counted_at, self._asks = (owner.commits, owner.loads), 0
-            self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}")
+            with suppress(ProgrammingError):  # DDL has just dropped the table.
+                self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}")
         return self._is_large
 
     @cached_property
@@ -162,10 +172,18 @@ class TableMaps:
                         )
                 known = KeyMap(self.name, runs, covered)
                 self._maps[key] = commits, known
+                self._history[key].append((self._owner.changed_at, covered))
                 self._is_large |= covered > SMALL_ROWS
         if VERIFY:
             invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
         return known
+
+    def as_of(self, key: MappedKey, began_at: int) -> KeyMap:
+        """Return the map of a key for a snapshot that was taken at some time after a tick."""
+        known = self.current(key)
+        with self._locks[key]:
+            covered = next((covered for at, covered in reversed(self._history[key]) if at < began_at), 0)
+        return KeyMap(self.name, known.runs, min(covered, known.covered))
 
     def count_missing(self, key: MappedKey) -> int:
         """Scan the table, and return how many covered rows the map of a key lacks; 0 if it was not built."""
@@ -199,6 +217,8 @@ class TableMaps:
                     for one in known.runs.segments
                     if self._has_row(f"rowid >= {one << BITS} AND rowid < {one + 1 << BITS}")
                 ]
+                if has_uncovered or len(live) < len(known.runs.segments):
+                    self._history[key].clear()
                 self._maps[key] = -1, KeyMap(self.name, known.runs.only(live), covered)
         return has_uncovered
 
@@ -212,6 +232,7 @@ class TableMaps:
         for key, lock in self._locks.items():
             with lock:
                 self._maps.pop(key, None)
+                self._history[key].clear()
 
     def _has_row(self, condition: str) -> bool:
         return bool(self._rows(f"SELECT 1 FROM {self.name} WHERE {condition} LIMIT 1"))
@@ -225,7 +246,7 @@ class KeyMaps:
     """All maps of one shard. connect: lends a connection that is in no transaction.
 
     commits: counts DuckDB's commits on the shard. loads: counts those of them that may have added many rows.
-    epoch: changes whenever rowids get another meaning, and is odd meanwhile.
+    epoch: changes whenever rowids get another meaning, and is odd meanwhile. changed_at: the tick of the last commit.
     """
 
     def __init__(
@@ -239,6 +260,7 @@ class KeyMaps:
         self.scratch = scratch
         self.catalog = catalog
         self.commits = self.loads = self.epoch = 0
+        self.changed_at: float = 0
         self._number = number
         self._lock = threading.Lock()
         self._tables: dict[TableKey, tuple[Table, tuple[Definition, ...], TableMaps | None]] = {}
@@ -272,6 +294,7 @@ class KeyMaps:
         """Surround every commit of DuckDB on the shard. redefined: the folded, bare names of the tables of its DDL."""
         with self._lock:
             self.epoch += bool(redefined)
+            self.changed_at = math.inf
         try:
             yield
         finally:
@@ -281,6 +304,7 @@ class KeyMaps:
                     self.epoch += 1
                 self.commits += 1
                 self.loads += is_load
+                self.changed_at = tick()
 
     def after_checkpoint(self) -> None:
         """Adapt the maps to a checkpoint, before the shard takes its next write. This never raises."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
-from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..errors import Error
@@ -19,6 +18,7 @@ from ..sql.equalities import equalities
 from ..sql.fingerprint import number_parameters
 from ..sql.insert import parse_conflict, parse_insert
 from ..sql.reader import Reader
+from ..sql.remembering import by_text
 from ..sql.target import name_of_target
 from ..storage import duck, operations
 from ..storage.operations import Operation
@@ -38,7 +38,6 @@ _OWN_SOURCE = regex(r'AS "duckraft \w+"$')
 """The relations that duckraft joins to a target can be read twice, and have no collations."""
 _MOVE_UPDATED_ROWS = "SET SESSION force_update_to_del_and_insert"
 _LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
-_LONGEST_CACHED = 2048
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,9 +54,10 @@ def effect_of(sql: str) -> Effect:
     """Return that of a statement for a shard. The target of a plain INSERT is left out."""
     if not _MAY_CHANGE_ROWS.search(sql):
         return Effect(inserts=True)
-    return _cached_effect(sql) if len(sql) <= _LONGEST_CACHED else _effect(sql)
+    return _effect(sql)
 
 
+@by_text
 def _effect(sql: str) -> Effect:
     reader = Reader(sql)
     at = reader.find(0, "INSERT", "UPDATE", "DELETE", "MERGE") if reader.word(0) == "WITH" else 0
@@ -68,7 +68,9 @@ def _effect(sql: str) -> Effect:
         if not insert.resolves or insert.ignores:
             return Effect(inserts=True)
         conflict = parse_conflict(insert.tail)
-        return Effect(insert.name, True, conflict and frozenset(map(str.lower, conflict.columns)))
+        return Effect(
+            insert.name, True, None if conflict is None else frozenset(map(str.lower, conflict.columns))
+        )
     if verb == "INSERT" or (parts := parse_change(sql)) is None:
         return Effect(name_of_target(sql) or (), True, None)
     updates = [clause for clause in parts.clauses if clause.action is Action.UPDATE]
@@ -76,9 +78,6 @@ def _effect(sql: str) -> Effect:
     is_listed = all(clause.columns is not None and clause.star is None for clause in updates)
     inserts = any(clause.action is Action.INSERT for clause in parts.clauses)
     return Effect(parts.target, inserts, sets if is_listed else None, parts)
-
-
-_cached_effect = lru_cache(512)(_effect)
 
 
 class KeyedWrites:

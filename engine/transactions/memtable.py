@@ -10,7 +10,7 @@ Leaves to others: that DuckDB will take the writes (`running/dml/point`), locks,
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -107,6 +107,12 @@ class Memtable:
         with self._lock:
             is_frozen = self._frozen is not None and self._frozen[0].may_conflict(table, keys)
             return is_frozen or self._active.may_conflict(table, keys)
+
+    def may_have(self, table: TableKey, values: Collection[tuple[str, ...]]) -> bool:
+        """Return whether a row that DuckDB does not have yet may have one of these values of a global key."""
+        with self._lock:
+            is_frozen = self._frozen is not None and self._frozen[0].may_have(table, values)
+            return is_frozen or self._active.may_have(table, values)
 
     def add(self, writes: WriteSet, sequence: int) -> None:
         """Publish the writes of a WAL record. Calls come in the order of the WAL."""

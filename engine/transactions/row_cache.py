@@ -261,7 +261,11 @@ class RowCache:
     def _candidates(self, layout: RowLayout, key: Key) -> str:
         """Return a relation with the few rows that may have a key; empty if the table is to be scanned."""
         maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
-        mapped = maps and next((one for one in maps.keys if one.parts == names and one.is_plain), None)
+        mapped = (
+            None
+            if maps is None
+            else next((one for one in maps.keys if one.parts == names and one.is_plain), None)
+        )
         if maps is None or mapped is None or not maps.is_large():
             return ""
         (hashes,) = self._query(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import groupby
 from sys import getsizeof
 from typing import TYPE_CHECKING, Any
@@ -39,6 +39,7 @@ class RowLayout:
 
     name: quoted, with its schema. fields: the columns whose values Python can hold, beginning with those of `key`.
     is_inexact: SQL for whether a row has a value that it cannot hold after all, or that is too long.
+    global_keys: the positions in `fields` of the columns of each.
     """
 
     table: TableKey
@@ -46,6 +47,7 @@ class RowLayout:
     fields: tuple[Field, ...]
     key: tuple[Field, ...]
     is_inexact: str
+    global_keys: tuple[tuple[int, ...], ...] = ()
 
     def on(self, number: int) -> str:
         """The full name of the table on a shard."""
@@ -54,11 +56,15 @@ class RowLayout:
 
 @dataclass(slots=True)
 class TableWrites:
-    """writes: for DuckDB and the WAL. rows: the result by key, for lookups; None for a deleted row."""
+    """writes: for DuckDB and the WAL. rows: the result by key, for lookups; None for a deleted row.
+
+    values: the texts of those that inserted rows give to global keys.
+    """
 
     layout: RowLayout
     writes: RowWrites
     rows: dict[Key, Row | None]
+    values: set[tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +127,8 @@ class WriteSet:
             table.writes.delete(key)
         elif changed is None:
             table.writes.insert(key, dict(zip(layout.fields, row, strict=True)))
+            for positions in layout.global_keys:
+                table.values.add(tuple(str(row[at]) for at in positions))
         else:
             table.writes.update(key, {layout.fields[at]: row[at] for at in changed})
         if key:
@@ -141,12 +149,19 @@ class WriteSet:
             return True
         return any(one.layout.table == table and one.writes.has_inserts for one in self.tables.values())
 
+    def may_have(self, table: TableKey, values: Collection[tuple[str, ...]]) -> bool:
+        """Return whether these writes may add one of these values to a global key of a table."""
+        return any(
+            one.layout.table == table and not one.values.isdisjoint(values) for one in self.tables.values()
+        )
+
     def extend(self, later: WriteSet) -> None:
         """Add the writes that follow these, without their directives."""
         for more in later.tables.values():
             table = self._table(more.layout)
             table.writes.extend(more.writes)
             table.rows.update(more.rows)
+            table.values |= more.values
         for name, batches in later.batches.items():
             self._append(name, batches)
         self.size_bytes += later.size_bytes
@@ -171,7 +186,7 @@ class WriteSet:
     def _table(self, layout: RowLayout) -> TableWrites:
         table = self.tables.get(layout.name)
         if table is None:
-            table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {})
+            table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {}, set())
         elif table.layout is not layout:
             invariant(
                 table.layout.fields == layout.fields, "writes are flushed before their table is altered"

@@ -28,6 +28,7 @@ from ...shards.names import shard_table
 from ...sql.isolation import Isolation
 from ...storage import duck, interruption
 from ...storage.settings import Settings
+from ...transactions import key_map
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction
@@ -82,6 +83,7 @@ class SessionTransactions:
         self.own: Overlay | None = None
         """While a change runs at the gateway: what the transaction has written before."""
         self._savepoints = Savepoints()
+        self._began_at = 0
         self.keys = KeyChecking(self)
         self.write_sets = SessionWriteSets(self, connections)
         self.preparing = Preparing(self)
@@ -99,12 +101,19 @@ class SessionTransactions:
         """The transaction that BEGIN began, if one is open."""
         return self.current if self.current is not None and not self.current.implicit else None
 
+    @property
+    def snapshot_tick(self) -> int | None:
+        """The key maps' tick from before the snapshot that its statements share, if they share one."""
+        is_held = self.snapshots.is_held or (self.current is not None and self.current.snapshot is not None)
+        return self._began_at if is_held else None
+
     # Beginning and ending
 
     def begin(self, isolation: Isolation, *, read_only: bool, waits: bool = True) -> Transaction:
         """BEGIN: the transaction that is open from now on. waits: as in `Transactions.begin`."""
         invariant(self.current is None, "a transaction begins when none is open")
         self.beside.has_lasting = False
+        self._began_at = key_map.tick()
         self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only, waits=waits)
         return begun
 

@@ -20,7 +20,7 @@ from ...gateway.connections.transport import arrived, leaving
 from ...monitoring.recorder import CHANGE, work
 from ...participants.instants import with_values
 from ...participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
-from ...participants.markers import LOCKED, NUMBERED, REQUEST
+from ...participants.markers import LOCKED, NUMBERED, REQUEST, TAKES_BATCHES
 from ...participants.placed_rows import placement_sql
 from ...participants.requests import decoded, encoded
 from ...planner.row_numbers import group_and_rowid
@@ -36,6 +36,7 @@ from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.returning import Kept, run_returning
 from ...storage.rows import HANDED_IN, ROWS_NAME
+from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row, quote_identifier
 from .connections import loads
 from .connections.sessions import GroupSessions, sessions_of
@@ -52,7 +53,6 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...sql.statement import Statement
     from ...transactions.key_locks import ValueLock
-    from ...transactions.locks import Mode
     from ...transactions.waiting import IfTaken
     from ..context import Context
 
@@ -69,6 +69,7 @@ class RemoteParticipant:
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._placement: tuple[Table, str] | None = None
         self._targets: Sequence[LockedRows] = ()
         self._are_locked = True
         """Whether the targets are. That is put off: a group that gets the user's text locks for itself."""
@@ -92,8 +93,16 @@ class RemoteParticipant:
         if not self._are_locked:
             self._are_locked = True
             for rows in sorted(self._targets, key=lambda one: one.table.key):
-                for group, keys in _keys_by_group(rows):
+                for group, keys in () if rows.is_batch else _keys_by_group(rows):
                     self._call(group, "lock", rows.table, keys, False, "wait")
+
+    def _lock_for_streams(self, table: Table) -> None:
+        """Take in order the table locks that the groups would take in any order, as a batch streams into them."""
+        for group in sorted(table.groups):
+            if self._call(group, "placement", table).endswith(TAKES_BATCHES):
+                self._call(group, "lock_table", table, int(Mode.INTENTION_EXCLUSIVE), "wait")
+            else:
+                self._call(group, "lock", table, None, False, "wait")
 
     def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
         for group, keys in _keys_by_group(rows):
@@ -173,13 +182,17 @@ class RemoteParticipant:
             results = [self._run(group, sql, parameters, returning=returning) for group in groups]
         return results[0]
 
+    def prepare_load(self, table: Table) -> None:
+        self._lock_targets()
+        for group in self._loaded_groups(table):
+            self._enter(group)
+            self._sessions.open(group)  # Passing on the settings may need the gateway connection.
+
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
         del chunk_bytes  # Rows are sent as they come.
-        self._lock_targets()
-        for group in self._loaded_groups(write.table):
-            self._enter(group)
-            self._sessions.open(group)  # Now, since passing on the settings may need the gateway connection.
+        if not write.is_serial and any(one.is_batch for one in self._targets):
+            self._lock_for_streams(write.table)
 
         def load(shard: int, _: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
             groups = _copies(write.table, shard)
@@ -197,7 +210,11 @@ class RemoteParticipant:
     def placement(self, table: Table) -> str:
         if not table.shard_key:
             return placement_sql(table)
-        return str(self._call(self._loaded_groups(table)[0], "placement", table))
+        if (
+            self._placement is None or self._placement[0] is not table
+        ):  # A group ignores one that is outdated.
+            self._placement = table, str(self._call(self._loaded_groups(table)[0], "placement", table))
+        return self._placement[1]
 
     def _loaded_groups(self, table: Table) -> Sequence[str]:
         locked = [group for rows in self._targets for group, _ in _keys_by_group(rows)]

@@ -5,21 +5,25 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.model import Table
-from ...gateway.columns import described_columns
 from ...gateway.connections.reach import sayer
 from ...lazy import regex
 from ...participants.lookup import participant_of
+from ...participants.unique_checks import takes_batches
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import InsertParts, parse_insert
 from ...sql.isolation import Isolation
 from ...sql.statement import Statement
+from ...storage.rows import HANDED_IN
 from ..context import Context
 from .conflict import computed_conflict
 from .job import without_returning
 from .keys.conflicts import kept_conflict
 from .write_target import WriteTarget
 
+_NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
+_HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{HANDED_IN}"\)$)')
+"""A coordinator's rows for a group begin so."""
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
 
@@ -31,7 +35,11 @@ def as_batch(
         return targets
     table, transaction = targets[0].table, context.connections.transactions.open()
     isolation = context.default_isolation if transaction.implicit else transaction.isolation
-    if isolation is not Isolation.READ_COMMITTED or transaction.defines or not _takes_batches(context, table):
+    if (
+        isolation is not Isolation.READ_COMMITTED
+        or transaction.defines
+        or not takes_batches(context.gateway, table)
+    ):
         return targets
     read = source_tables(context, statement)
     # Rows that depend on the target's, such as max(id) + 1, must not be computed by two statements at once.
@@ -57,20 +65,13 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if parts is None or context.has_own_macros:
         return None
     catalog = context.gateway.placed
-    says = sayer(f"{parts.query}\n{parts.tail}" if _SUBQUERY.search(parts.tail) else parts.query, catalog)
+    text = f"{_HANDED_IN.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
+    if not context.gateway.calls_macro(text):  # Columns and strings before that may have a table's name.
+        text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
+    says = sayer(text, catalog)
     if any(map(says, context.temporaries)):  # One may be a view.
         return None
     return {key for key in catalog.tables if says(key[1])}
-
-
-def _takes_batches(context: Context, table: Table) -> bool:
-    """Return whether the values of a table's local keys can be read from new rows. A group decides for itself."""
-    if table.is_distributed:
-        return True
-    generated = described_columns(context.gateway, table).generated
-    return table.has_bare_shards and all(
-        name and name not in generated for key in table.local_keys for name in key.columns
-    )
 
 
 def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:

@@ -13,12 +13,11 @@ from __future__ import annotations
 import contextvars
 import queue
 import threading
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, closing, nullcontext
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import closing, nullcontext
 from dataclasses import replace
-from functools import partial
-from itertools import chain, islice
-from typing import TYPE_CHECKING
+from itertools import chain
+from typing import TYPE_CHECKING, TypeAlias
 
 from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
@@ -57,6 +56,9 @@ READ_ROWS = 20_480
 longer than joining small ones; and the texts of a column can have no more than 2 GB in one."""
 
 QUEUED_BATCHES = 4
+_SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
+"""A load of up to this size is written without threads, or joins the memtable."""
+_Placed: TypeAlias = tuple[int, "pa.RecordBatch"]
 _POLL_S = 0.05
 _LEAST_BYTES = 1 << 18
 """Of a batch or a chunk, however short memory is."""
@@ -69,76 +71,56 @@ def load(
     if job.returning or must_be_staged(job.table):
         return load_staged(connections, participant, job, batch)
     batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(job.table.placements))
-    write = partial(_write, connections, participant, job, chunk_bytes)
     # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
     placement = None if job.keeps_first else participant.placement(job.table)
+    participant.prepare_load(job.table)
     with closing(_numbered(connections, job, placement, batch_bytes)) as numbered:
         pieces = _pieces(job, numbered if batch is None else map(batch.note, numbered), placement)
-        if batch is None:
-            return _loaded(connections, write(pieces))
-        return _load_batch(connections, job, batch, pieces, write)
-
-
-def _load_batch(
-    connections: SessionConnections,
-    job: Load,
-    batch: LocalBatch,
-    pieces: Iterator[tuple[int, pa.RecordBatch]],
-    write: Callable[..., dict[int, _Lane]],
-) -> Loaded:
-    """Load rows under locks on their keys, which are known only when all rows have been read."""
-    transactions = connections.transactions
-    has_writers = bool(transactions.open().writers)
-    # An upsert is one statement for each shard, and has all its rows in memory in any case.
-    first = list(islice(pieces, None if job.keeps_first else len(job.table.placements) + 1))
-    if job.keeps_first or len(first) <= len(job.table.placements):
-        batch.lock(refreshes=job.keeps_first)
-        if batch.buffer(first):
+        # An upsert is one statement for each shard, and has all its rows in memory in any case.
+        first, is_all = (list(pieces), True) if batch is not None and job.keeps_first else _beginning(pieces)
+        is_late = batch is not None and batch.lock_first(has_all_rows=is_all)
+        if batch is not None and is_all and batch.buffer(first):
             for shard, rows in first:
                 with work(CHANGE, job.table.placements[shard]) as done:
                     done.rows = rows.num_rows
             return Loaded(sum(rows.num_rows for _, rows in first), [], ())
-        is_late = has_writers and not job.keeps_first
-        lanes = write(iter(first), is_checked_later=is_late)
-    elif transactions.shared.wal is None and transactions.explicit is None:
-        batch.lock_table()  # Nothing records the rows, so a check could not repeat them on a newer snapshot.
-        is_late, lanes = False, write(chain(first, pieces))
-    else:
-        is_late, lanes = True, write(chain(first, pieces), is_checked_later=True)
-        batch.lock(refreshes=False)
-    if is_late:
+        is_serial = is_all and sum(rows.num_rows for _, rows in first) <= _SMALL_ROWS
+        write = replace(job.write, is_checked_later=is_late, is_serial=is_serial)
+        with participant.loader(write, chunk_bytes) as loader:
+            lanes = _write(connections, job, loader, chain(first, pieces), is_serial=is_serial)
+    if batch is not None and is_late:
         batch.check({shard: lane.count for shard, lane in lanes.items()})
-    return _loaded(connections, lanes)
+    lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
+    return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
+
+
+def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
+    """Return the first pieces of a load, and whether it is so small that these are all."""
+    first, count, size_bytes = [], 0, 0
+    for shard, rows in pieces:
+        first.append((shard, rows))
+        count, size_bytes = count + rows.num_rows, size_bytes + rows.nbytes
+        if count > _SMALL_ROWS or size_bytes > _SMALL_BYTES:
+            return first, False
+    return first, True
 
 
 def _write(
-    connections: SessionConnections,
-    participant: Participant,
-    job: Load,
-    chunk_bytes: int,
-    pieces: Iterator[tuple[int, pa.RecordBatch]],
-    *,
-    is_checked_later: bool = False,
+    connections: SessionConnections, job: Load, loader: Loader, pieces: Iterator[_Placed], *, is_serial: bool
 ) -> dict[int, _Lane]:
     failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
-    with participant.loader(replace(job.write, is_checked_later=is_checked_later), chunk_bytes) as loader:
-        lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
-        with ExitStack() as order:
-
-            def give_up_order() -> None:
-                if not job.keeps_first and not job.table.is_distributed:
-                    order.enter_context(duck.unordered(connections.instance))
-
-            _feed(
-                pieces, lanes, failed, give_up_order, ends_in_turn=job.is_batch and job.table.is_distributed
-            )
-        _check(lanes.values())
+    lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
+    if is_serial:
+        listed = list(pieces)
+        for shard, lane in lanes.items():
+            if own := [rows for number, rows in listed if number == shard]:
+                lane.write_all(own)
+        return lanes
+    # The query has been planned by now, so a LIMIT in it takes the rows that come first.
+    with nullcontext() if job.keeps_first else duck.unordered(connections.instance):
+        _feed(pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed)
+    _check(lanes.values())
     return lanes
-
-
-def _loaded(connections: SessionConnections, lanes: dict[int, _Lane]) -> Loaded:
-    lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
-    return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
 
 
 def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
@@ -159,21 +141,15 @@ def _feed(
     batches: Iterator[tuple[int, pa.RecordBatch]],
     lanes: dict[int, _Lane],
     failed: threading.Event,
-    give_up_order: Callable[[], None],
     *,
     ends_in_turn: bool,
 ) -> None:
     """Hand every batch to its lane, and wait until all lanes are done.
 
-    give_up_order: called when the query has been planned, so that a LIMIT in it takes the rows that come first, and
-    before a writer starts. ends_in_turn: a group locks the keys of a batch when its rows end, which must be in order.
+    ends_in_turn: a group locks the keys of a batch when its rows end, which must be in order.
     """
     try:
-        first = True
         for shard, piece in batches:
-            if first:
-                give_up_order()
-                first = False
             lanes[shard].put(piece)
             if failed.is_set():
                 break
@@ -330,15 +306,22 @@ class _Lane:
         with arriving(connection, ROWS_NAME, self._keys[0].schema, self._keys):
             return repeated_rows(connection, ROWS_NAME, self._job.unique)
 
+    def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
+        """Write these rows, which are all, in the calling thread. Raises errors.Error."""
+        with work(CHANGE, self._job.table.placements[self._shard]) as done:
+            done.rows = sum(piece.num_rows for piece in pieces)
+            self._load(pieces[0].schema, iter(pieces), done)
+
+    def _load(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch], done: Work) -> None:
+        if self._job.has_condition:
+            batches = _with_keys_kept(batches, self._job.unique, self._keys)
+        self.count = self._loader(self._shard, schema, batches)
+        self._given, done.rows = done.rows, self.count
+
     def _write(self, schema: pa.Schema) -> None:
-        job = self._job
         try:
-            with work(CHANGE, job.table.placements[self._shard]) as done:
-                batches = _arriving(self._queue, self._failed, done)
-                if job.has_condition:
-                    batches = _with_keys_kept(batches, job.unique, self._keys)
-                self.count = self._loader(self._shard, schema, batches)
-                self._given, done.rows = done.rows, self.count
+            with work(CHANGE, self._job.table.placements[self._shard]) as done:
+                self._load(schema, _arriving(self._queue, self._failed, done), done)
         except _AbandonedError as error:
             error.__traceback__ = error.__context__ = None
         except BaseException as error:  # Raised again by `load`, in the thread that waits for this one.

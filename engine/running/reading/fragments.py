@@ -29,6 +29,7 @@ from ...storage import duck
 from ...storage.rows import HANDED_IN
 from ..context import Context
 from ..used_tables import lock_queried
+from .index_scans import run_narrowed
 from .memory import limit_bytes, needs_funnels
 from .row_numbers import with_rowids
 
@@ -83,9 +84,14 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         return None
     is_plain = context.wants_arrow == exactly and sql.startswith(_BOUND_QUERY + PLAIN_TYPES)
     context.connections.watch(connection)
-    opening = Opening(connection, text, wants_arrow=plainly if is_plain else context.wants_arrow)
-    opening.run()
-    return opening.result()
+
+    def start(query: str) -> Result:
+        opening = Opening(connection, query, wants_arrow=plainly if is_plain else context.wants_arrow)
+        opening.run()
+        return opening.result()
+
+    narrowed = None if NUMBERED in sql else run_narrowed(context, sql, None, None, start)
+    return start(text) if narrowed is None else narrowed
 
 
 def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Result | pa.RecordBatchReader:

@@ -26,6 +26,7 @@ from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .fragments import is_planned
+from .index_scans import run_narrowed
 from .learning import learn_from_run
 from .memory import run_in_room
 from .own_rows import seeing_own
@@ -261,7 +262,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
     if named is None or transactions.keys.work is not None:
         return None
     if (transaction := transactions.explicit) is not None:
-        # A snapshot may show rows that were gone when the filter was made.
+        # A snapshot may show rows that were gone when the key map was built.
         if (
             not _may_route(transaction)
             or not transaction.isolation.sees_anew
@@ -269,7 +270,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
         ):
             return None
         lock_queried(context, sql)
-    from ...constraints.filters import locate  # Late: few tables have such keys.
+    from ...constraints.locator import locate  # Late: few tables have such keys.
 
     located = locate(context.gateway, *named)
     if located is None or len(located.shards) > 1:
@@ -284,6 +285,12 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
 def _run_on(context: Context, shard: int, sql: str, parameters: Parameters) -> Result:
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
+    start = partial(_start_on, context, shard, parameters)
+    narrowed = run_narrowed(context, sql, parameters, shard, start)
+    return start(sql) if narrowed is None else narrowed
+
+
+def _start_on(context: Context, shard: int, parameters: Parameters, sql: str) -> Result:
     connection = context.connections.snapshots.on_shard(shard)
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
     wants = context.wants_arrow if isinstance(context.wants_arrow, Always | Texts) else None
@@ -409,7 +416,12 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
         return stream(context, context.connections.gateway, sql, parameters)
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
-            return _run_on_shard(context, plan, plan.shard, sql, parameters)
+            start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters)
+            narrowed = run_narrowed(context, sql, parameters, plan.shard, start)
+            return start(sql) if narrowed is None else narrowed
+        start = partial(_run_over_views, context, parameters=parameters)
+        if (narrowed := run_narrowed(context, sql, parameters, None, start)) is not None:
+            return narrowed
         with at_position(None):
             plan, spread, _ = shared_plan(context, plan, sql, parameters)
             if spread is None and (context.binding != "streamed" or not plan.fragments()):
@@ -487,7 +499,11 @@ def _as_written(context: Context, sql: str, parameters: Parameters, error: Error
         raise _as_judged(context, sql, parameters, error) from None
     snapshots.end_reading()
     context.execution.measure = None  # Another text runs than the plan's.
-    connection = context.connections.gateway
+    return _run_over_views(context, sql, parameters)
+
+
+def _run_over_views(context: Context, sql: str, parameters: Parameters) -> Result:
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
     numbers = list(context.gateway.transactions.stores)
     opening = _opening(context, connection, sql, parameters)
     snapshots.read_together(numbers, opening.run, give_up=opening.give_up)

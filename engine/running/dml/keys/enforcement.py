@@ -13,7 +13,6 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from ....constraints.checks import LinkCheck, UniqueCheck
-from ....constraints.filters import Loaded
 from ....constraints.finder import Finder
 from ....constraints.kept import FEW, Link, RowChange, TableKeys
 from ....gateway.connections.key_checking import Work
@@ -112,11 +111,10 @@ class _Keeper:
 
     def _note_come(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
         only_new = difference.newer is not None
-        loaded = None if difference.newer is None else Loaded(rows, difference.newer)
         for unique in breaks.uniques:
             placed = difference.come(unique.key)
             if placed != ():
-                self._work.checks.append(UniqueCheck(self._finder, unique, placed, loaded))
+                self._work.checks.append(UniqueCheck(self._finder, unique, placed, rows))
         for link in breaks.parents:
             placed = difference.come(link.child)
             if placed != ():

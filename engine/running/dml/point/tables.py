@@ -115,10 +115,12 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
     is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
     defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
+    listed = ([folded(name) for name in one.columns] for one in table.global_keys)
+    global_keys = tuple(tuple(map(names.index, one)) for one in listed if held.keys() >= {*one})
     capture = capture_of(gateway.catalog, table)
     return PointTable(
         table,
-        RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact),
+        RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact, global_keys),
         columns,
         tuple(
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
