@@ -53,6 +53,20 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
     return found
 
 
+def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
+    """Return how many rows a local table's key maps lack, or None if it can have none. Raises errors.Error.
+
+    Only the maps that are built are checked. A faulty one is dropped, so that the next lookup builds it again.
+    """
+    counts = []
+    for number in table.homes:
+        if (maps := gateway.transactions.stores[number].key_maps.of(table.key)) is not None:
+            counts.append(sum(map(maps.count_missing, maps.keys)))
+            if counts[-1]:
+                maps.clear()
+    return sum(counts) if counts else None
+
+
 def _duplicates(unique: Unique) -> Verification:
     key, table = unique.key, view_name(unique.key.table)
     # Grouping by a hash first needs the same memory for each row, however long the key is.

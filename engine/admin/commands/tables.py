@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from ...constraints.verification import verifications
+from contextlib import closing, suppress
+
+from ...catalog.model import LOCAL_NODE, Table
+from ...constraints.verification import unmapped_rows, verifications
 from ...errors import ProgrammingError
 from ...results.result import Result
-from ...types import Column
+from ...services.sessions import Client
+from ...shards.binding import view_name
+from ...shards.names import user_table
+from ...types import Column, Row
 from ..command import Call, Command, rows_result
 
+_KEY_MAP = "KEY MAP"
+_CONNECT_S = 10.0
 _COLUMNS = (
     Column("table_schema", "VARCHAR"),
     Column("table_name", "VARCHAR"),
@@ -28,18 +36,42 @@ def _check(call: Call) -> Result:
             sqlstate="42P01",
             hint="SHOW TABLES lists the tables. Views, temporary and attached tables cannot be checked.",
         )
-    rows = []
+    rows: list[Row] = []
     for one in verifications(call.gateway, table):
         ((count, value),) = call.execute(one.query, None).fetchall()
         result, example = ("violated", f"({one.parts})=({value})") if count else ("ok", None)
         rows.append((one.table.schema, one.table.name, one.name, one.kind, result, count, example))
+    if (missing := _unmapped_rows(call, table)) is not None:
+        rows.append(
+            (table.schema, table.name, None, _KEY_MAP, "violated" if missing else "ok", missing, None)
+        )
     return rows_result(_COLUMNS, rows, "CHECK")
+
+
+def _unmapped_rows(call: Call, table: Table) -> int | None:
+    """Return how many rows the key maps of a table lack, or None if it has no maps that can be checked."""
+    gateway, counts = call.gateway, list[int]()
+    call.execute(f"FROM {view_name(table)} LIMIT 0", None).close()  # This needs the privilege.
+    if not table.is_distributed:
+        return unmapped_rows(gateway, table)
+    if gateway.groups is None or call.in_transaction:  # Another session could wait for this one's DDL.
+        return None
+    client = Client(node=LOCAL_NODE if gateway.cluster is None else gateway.cluster.node)
+    for group in table.groups:
+        # A group of an earlier release has neither the command nor key maps.
+        with (
+            closing(gateway.groups.open_session(group, client, _CONNECT_S)) as session,
+            suppress(ProgrammingError),
+        ):
+            found = session.execute(f"CHECK TABLE {user_table(table)}").fetchall()
+            counts += [count for *_, kind, _, count, _ in found if kind == _KEY_MAP]
+    return sum(counts) if counts else None
 
 
 COMMANDS = (
     Command(
         "CHECK TABLE table",
-        "Verify a table's unique keys, and the foreign keys from it and to it, against the rows. "
+        "Verify a table's unique keys and key maps, and the foreign keys from it and to it, against the rows. "
         "Needs SELECT on these tables, and does not block writes.",
         "CHECK TABLE orders",
         "Inspection",

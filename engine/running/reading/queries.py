@@ -262,9 +262,10 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
     if named is None or transactions.keys.work is not None:
         return None
     if (transaction := transactions.explicit) is not None:
-        # A snapshot may show rows that were gone when the key map was built.
+        # A key map has neither the transaction's own rows, nor those that only an older snapshot shows.
         if (
-            not _may_route(transaction)
+            transaction.has_written
+            or not _may_route(transaction)
             or not transaction.isolation.sees_anew
             or transactions.snapshots.is_held
         ):

@@ -48,7 +48,9 @@ def violated(session, name):
 
 def test_it_lists_the_keys_of_a_table_and_those_that_reference_it(shop):
     session = shop.session()
-    assert sorted(rows(session, "CHECK TABLE users")) == [
+    *keys, maps = rows(session, "CHECK TABLE users")
+    assert maps == ("main", "users", None, "KEY MAP", "ok", 0, None)
+    assert sorted(keys) == [
         ("main", "orders", "orders_owner_fkey", "FOREIGN KEY", "ok", 0, None),
         ("main", "users", "nicks", "UNIQUE INDEX", "ok", 0, None),
         ("main", "users", "users_email_key", "UNIQUE", "ok", 0, None),
@@ -66,9 +68,19 @@ def test_it_finds_a_key_that_several_shards_have(shop):
 def test_it_finds_duplicates_of_unique_columns_and_expressions(shop):
     session = shop.session()
     on_every_shard(shop, "users", "UPDATE {} SET email = 'u3', nick = 'n5' WHERE id IN (7, 8)")
-    (nicks, emails) = sorted(violated(session, "users"))
+    (nicks, emails) = sorted(one for one in violated(session, "users") if one[0])
     assert emails == ("users_email_key", 3, "(email)=(u3)")
     assert nicks == ("nicks", 3, "(lower(nick))=(n5)")
+
+
+def test_it_finds_a_row_that_a_key_map_lacks_and_drops_that_map(session, database):
+    session.execute("CREATE TABLE t (id INT PRIMARY KEY)")
+    for start in (0, 100):  # The second batch extends the maps over the first.
+        session.execute(f"INSERT INTO t FROM range({start}, {start + 100})")
+        rows(session, "SELECT sum(id) FROM t")
+    on_every_shard(database, "t", "UPDATE {} SET id = -1 WHERE id = 7")
+    assert violated(session, "t") == [(None, 1, None)]
+    assert violated(session, "t") == []
 
 
 def test_it_finds_orphans_from_both_ends(shop):
