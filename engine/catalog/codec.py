@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
 from functools import cache
+from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 from ..access.codec import access_from_json, access_to_json
@@ -33,6 +34,7 @@ from .model import (
     Shard,
     Stray,
     Table,
+    TableIndex,
     TableState,
     UniqueKey,
 )
@@ -169,11 +171,14 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
 
 
 def _to_json(value: Any) -> Any:
-    """A dataclass of plain values and tuples, as an object of its fields."""
+    """A dataclass of plain values and tuples, as an object of its fields that are not None."""
+    if isinstance(value, (str, int)):
+        return value
     if isinstance(value, Table):
         return table_to_json(value)
     if is_dataclass(value):
-        return {one.name: _to_json(getattr(value, one.name)) for one in fields(value) if one.init}
+        named = ((one.name, getattr(value, one.name)) for one in fields(value) if one.init)
+        return {name: _to_json(inner) for name, inner in named if inner is not None}
     return list(map(_to_json, value)) if isinstance(value, tuple) else value
 
 
@@ -181,6 +186,8 @@ def _from_json(kind: Any, value: Any) -> Any:
     """What `_to_json` made a value of this type of."""
     if kind is Table:
         return table_from_json(value)
+    if isinstance(kind, UnionType):  # An optional field.
+        return None if value is None else _from_json(get_args(kind)[0], value)
     if is_dataclass(kind) and isinstance(kind, type) and isinstance(value, dict):
         return kind(**{name: _from_json(inner, value.get(name)) for name, inner in _kinds_in(kind).items()})
     if get_origin(kind) is tuple:
@@ -235,6 +242,8 @@ def table_to_json(table: Table) -> dict[str, Any]:
         **({"layout": table.layout} if table.layout else {}),
         **({"is_pinned": True} if table.is_pinned else {}),
         **({"unique_keys": _to_json(table.unique_keys)} if table.unique_keys else {}),
+        **({"indexes": _to_json(table.indexes)} if table.indexes else {}),
+        **({"has_bare_shards": True} if table.has_bare_shards else {}),
     }
 
 
@@ -265,6 +274,8 @@ def table_from_json(value: Any) -> Table:
         layout=_field({"layout": 0, **value}, "layout", int),
         is_pinned=_flag(value, "is_pinned"),
         unique_keys=_from_json(tuple[UniqueKey, ...], _list_if_there(value, "unique_keys")),
+        indexes=_from_json(tuple[TableIndex, ...], _list_if_there(value, "indexes")),
+        has_bare_shards=_flag(value, "has_bare_shards"),
     )
 
 

@@ -77,11 +77,28 @@ class KeyKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class LocalDeclaration:
+    """How a key that contains the shard key was declared, so that it can be shown as DuckDB would show it.
+
+    is_named: whether the user chose its name; otherwise the name follows the table and the columns. is_inline: whether
+    it is part of its column's definition. checks_before, not_nulls_before: how many such constraints precede it.
+    implied_not_null: the positions in the key of the columns that are NOT NULL only because it is the primary key.
+    """
+
+    is_named: bool = True
+    is_inline: bool = False
+    checks_before: int = 0
+    not_nulls_before: int = 0
+    implied_not_null: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class UniqueKey:
     """A primary key, unique constraint or unique index that duckraft enforces.
 
     columns: an empty name for each part that is an expression. expressions: all parts as SQL, if one of them is.
     condition: SQL for the rows that count; empty for all. deferrable, deferred: as of a `ForeignKey`.
+    declaration: set if the key was local when it was declared. Resharding keeps such a key local.
     """
 
     name: str
@@ -91,6 +108,12 @@ class UniqueKey:
     condition: str = ""
     deferrable: bool = False
     deferred: bool = False
+    declaration: LocalDeclaration | None = None
+
+    @property
+    def implied_not_null(self) -> list[str]:
+        """The columns that accept NULL again when the key is dropped."""
+        return [self.columns[at] for at in self.declaration.implied_not_null] if self.declaration else []
 
     @property
     def parts(self) -> tuple[str, ...]:
@@ -107,11 +130,14 @@ class UniqueKey:
 class TableIndex:
     """An index that exists only in the catalog. A unique one also has a `UniqueKey` of the same name.
 
-    columns: an empty name for each part that is an expression.
+    columns: an empty name for each part that is an expression. definition: what follows the table's name in its CREATE
+    INDEX, as DuckDB writes it, without a WHERE clause.
     """
 
     name: str
     columns: tuple[str, ...]
+    definition: str = ""
+    comment: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,6 +202,20 @@ class Table:
     def global_keys(self) -> tuple[UniqueKey, ...]:
         """The unique keys whose values need locks of their own: they span shards, or are partial or deferrable."""
         return tuple(key for key in self.unique_keys if not self._is_local(key))
+
+    @property
+    def declared_local_keys(self) -> tuple[UniqueKey, ...]:
+        """The keys that DuckDB would enforce in a legacy table. They move to the groups if the table is distributed."""
+        return tuple(key for key in self.unique_keys if key.declaration)
+
+    @property
+    def declared_global_keys(self) -> tuple[UniqueKey, ...]:
+        """All other unique keys. Resharding may make them local, and global again."""
+        return tuple(key for key in self.unique_keys if not key.declaration)
+
+    def index(self, name: str) -> TableIndex | None:
+        """Return the index of this name, if the catalog has it."""
+        return next((one for one in self.indexes if one.name.lower() == name.lower()), None)
 
     def _is_local(self, key: UniqueKey) -> bool:
         is_immediate = not (key.condition or key.deferrable)
@@ -405,6 +445,11 @@ class Catalog:
         """The READY table of this name, or None."""
         found = self.tables.get((schema.lower(), name.lower()))
         return found if found is not None and found.state is TableState.READY else None
+
+    def table_with_index(self, schema: str, name: str) -> Table | None:
+        """Return the READY table that has an index of this name among its `indexes`."""
+        indexed = (one for one in self.tables.values() if one.indexes and one.state is TableState.READY)
+        return next((one for one in indexed if one.key[0] == schema.lower() and one.index(name)), None)
 
     def ready_tables(self) -> Iterator[Table]:
         """All tables that can be used, by name."""

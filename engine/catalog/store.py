@@ -62,7 +62,10 @@ FORMAT_WITH_SUBSCRIPTIONS = 13
 FORMAT_WITH_OPTIONS = 14
 """That of a database with TTLs or materialized views, which earlier programs would take for plain tables."""
 
-NEWEST_FORMAT = FORMAT_WITH_OPTIONS
+FORMAT_WITH_BARE_SHARDS = 15
+"""That of a database with local keys or indexes that exist only in the catalog. Earlier programs expect DuckDB to have
+them."""
+NEWEST_FORMAT = FORMAT_WITH_BARE_SHARDS
 
 
 class CatalogStore:
@@ -189,6 +192,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if relies_on_bare_shards(catalog):
+        return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
     if catalog.subscriptions:
@@ -209,6 +214,15 @@ def _format_of(catalog: Catalog) -> int:
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS
     return FORMAT_WITH_PREPARED if catalog.prepares else FORMAT
+
+
+def relies_on_bare_shards(catalog: Catalog) -> bool:
+    """Return whether a table has local keys or indexes in the catalog, or will after a switch or a rollback."""
+    shadows = (table for shadow in catalog.resharding.shadows for table in shadow.tables)
+    levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    return any(table.indexes or table.local_keys for table in (*catalog.tables.values(), *shadows)) or any(
+        relies_on_bare_shards(level.before) for level in levels
+    )
 
 
 def _has_distributed_rules(catalog: Catalog) -> bool:

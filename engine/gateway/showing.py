@@ -64,9 +64,7 @@ def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
         if sequences.get(sequence.key) != sequence.sql:
             gateway.sequences.make(sequence)
     shown = set(_versions(before.ready_tables()))
-    for table in shown_tables(after):
-        if (table.key, table.version) not in shown:
-            gateway.views.show(table)
+    gateway.views.show(*(table for table in shown_tables(after) if (table.key, table.version) not in shown))
     gateway.views.await_definitions(each for each in new if each.kind not in ("TYPE", "SCHEMA"))
     _show_comments(gateway, before, after)
 

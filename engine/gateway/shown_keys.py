@@ -1,79 +1,137 @@
-"""How lists of constraints, and texts of tables, tell the keys that duckraft keeps.
+"""Describes the keys and indexes of the catalog for the lists in `user_catalog.py`, and for dumps.
 
-A table's view at the gateway has them as its comment, which nobody else reads: so they come and go with it, on every
-node. `keys_sql` makes rows of that again.
-Leaves to others: the lists (`user_catalog.py`).
+The description is JSON in the comment of the table's view at the gateway, which nothing else reads. So it appears and
+disappears with the view, on every node.
 """
 
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
 
-from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
+from ..catalog.model import ForeignKey, KeyKind, Table, TableIndex, UniqueKey
+from ..shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
 from ..shards.definitions import default_name
+from ..sql.constraints import columns_at, items_of
+from ..sql.lexer import matching_parenthesis, significant
 from ..storage import duck
 from ..types import quote_identifier
 
-_BARE = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_FIELDS = {
+AFTER_ALL = 1 << 30
+"""This place in the order of a table's constraints follows all those that its shards have."""
+
+_CONSTRAINT = {
     "name": "VARCHAR",
     "kind": "VARCHAR",
-    "is_in_table": "BOOLEAN",
+    "place": "BIGINT",
+    "number": "BIGINT",
     "columns": ["VARCHAR"],
     "indexes": ["BIGINT"],
     "parent": "VARCHAR",
     "parent_columns": ["VARCHAR"],
     "text": "VARCHAR",
 }
+_INDEX = {
+    "name": "VARCHAR",
+    "number": "BIGINT",
+    "comment": "VARCHAR",
+    "is_unique": "BOOLEAN",
+    "parts": ["VARCHAR"],
+    "text": "VARCHAR",
+}
+_FIELDS = {
+    "text": "VARCHAR",
+    "appended": "VARCHAR",
+    "has_primary_key": "BOOLEAN",
+    "index_count": "BIGINT",
+    "implied_not_null": ["VARCHAR"],
+    "constraints": [_CONSTRAINT],
+    "indexes": [_INDEX],
+    "conditions": "MAP(VARCHAR, VARCHAR)",
+}
 
 
-def keys_sql(comment: str) -> str:
-    """An expression for the keys as a list of structs. comment: one for the comment of the view."""
-    return f"from_json({comment}, '{json.dumps([_FIELDS])}')"
+def field_sql(comment: str, name: str) -> str:
+    """Return SQL for one field of a description, given SQL for the view's comment."""
+    return f"(from_json({comment}, '{json.dumps({name: _FIELDS[name]})}'))['{name}']"
 
 
-def keys_json(connection: duck.Connection, table: Table) -> str:
-    """The keys of a table, as `keys_sql` reads them.
-
-    The text of an index is its condition. is_in_table: whether DuckDB would take the text in a CREATE TABLE.
-    """
-    keywords = {
-        word for (word,) in duck.rows(connection, "SELECT keyword_name FROM system.main.duckdb_keywords()")
-    }
-
-    def written(name: str) -> str:
-        return name if _BARE.fullmatch(name) and name.lower() not in keywords else quote_identifier(name)
-
-    places = {column.name.lower(): index for index, column in enumerate(table.columns)}
-
-    def told(key: UniqueKey | ForeignKey, kind: str, text: str, *, is_in_table: bool) -> dict[str, object]:
-        indexes = [places[name.lower()] for name in key.columns if name]
-        named = {"name": key.name, "kind": kind, "columns": key.columns, "indexes": indexes}
-        return {**named, "text": text, "is_in_table": is_in_table, "parent_columns": []}
-
-    keys = [
-        told(key, key.kind, key.condition, is_in_table=False)
-        if key.kind is KeyKind.INDEX
-        else told(
-            key, key.kind, f"{key.kind}({_listed(key.columns, written)})", is_in_table=not key.deferrable
-        )
+def keys_json(connection: duck.Connection, table: Table, text: str | None) -> str:
+    """Return the description of a table. text: the CREATE TABLE of its shards, if it has local constraints."""
+    written = partial(written_name, connection)
+    constraints = list(_constraints(connection, table))
+    keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
+    appended = [key_text(connection, key) for key in keys]
+    appended += [_plain_text(table, key, written) for key in table.foreign_keys]
+    conditions = {
+        key.name.lower(): key.condition and f" WHERE {key.condition}"
         for key in table.unique_keys
-    ]
-    keys += [
-        told(key, "FOREIGN KEY", _plain_text(table, key, written), is_in_table=True)
-        | {"parent": key.parent[1], "parent_columns": key.parent_columns}
-        for key in table.foreign_keys
-    ]
-    return json.dumps(keys)
+        if key.kind is KeyKind.INDEX
+    }
+    indexes = [_index(table, one, conditions.get(one.name.lower()), written) for one in table.indexes]
+    return json.dumps(
+        {
+            "text": text and declared_text(connection, table, text),
+            "appended": "".join(f", {one}" for one in appended),
+            "has_primary_key": bool(table.primary_key),
+            "index_count": len(constraints) + len(indexes),
+            "implied_not_null": [name for key in table.unique_keys for name in key.implied_not_null],
+            "constraints": [one | {"number": number} for number, one in enumerate(constraints, 1)],
+            "indexes": [one | {"number": number} for number, one in enumerate(indexes)],
+            "conditions": conditions,
+        }
+    )
+
+
+def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str, object]]:
+    """Yield the keys in their order. The place of each is the number of the shards' constraints that precede it."""
+    numbers = {column.name.lower(): number for number, column in enumerate(table.columns)}
+
+    def described(key: UniqueKey | ForeignKey, kind: str, text: str) -> dict[str, object]:
+        indexes = [numbers[name.lower()] for name in key.columns]
+        named = {"name": key.name, "kind": kind, "columns": key.columns, "indexes": indexes}
+        return {**named, "text": text, "place": 2 * AFTER_ALL, "parent_columns": []}
+
+    place = 0
+    for key, declared in local_constraints(table):
+        place = max(place, declared.checks_before + declared.not_nulls_before)
+        yield described(key, key.kind, key_text(connection, key)) | {
+            "name": listed_name(table, key),
+            "place": place,
+        }
+    for key in table.declared_global_keys:
+        if key.kind is not KeyKind.INDEX:
+            yield described(key, key.kind, key_text(connection, key))
+    for foreign in table.foreign_keys:
+        text = _plain_text(table, foreign, partial(written_name, connection))
+        parent = {"parent": foreign.parent[1], "parent_columns": foreign.parent_columns}
+        yield described(foreign, "FOREIGN KEY", text) | parent
+
+
+def _index(
+    table: Table, index: TableIndex, condition: str | None, written: Callable[[str], str]
+) -> dict[str, object]:
+    """Describe an index. condition: its WHERE clause, which may be empty, or None if it is not unique."""
+    target = ("" if table.key[0] == "main" else f"{written(table.schema)}.") + written(table.name)
+    target += index.definition if index.definition.startswith("(") else f" {index.definition}"
+    listed, is_unique = index.definition[columns_at(index.definition) :], condition is not None
+    lexemes = significant(listed)
+    items = items_of(lexemes[: matching_parenthesis(lexemes, 0)])
+    return {
+        "name": index.name,
+        "comment": index.comment,
+        "is_unique": is_unique,
+        "parts": [listed[item[0].start : item[-1].end] for item in items],
+        "text": f"CREATE {'UNIQUE ' * is_unique}INDEX {written(index.name)} ON {target}{condition or ''};",
+    }
 
 
 def added_later(table: Table) -> list[str]:
     """The statements that give a table what DuckDB's text of it does not say of its unique keys."""
     name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
     found: list[str] = []
-    for key in table.unique_keys:
+    for key in table.declared_global_keys:
         own, usual = quote_identifier(key.name), default_name(table.name, key.kind, key.columns)
         if key.condition:
             found.append(

@@ -24,7 +24,7 @@ from . import shown_triggers
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
 from .own_settings import READER, rows_sql
-from .shown_keys import keys_sql
+from .shown_keys import AFTER_ALL, field_sql
 
 SCHEMA = "memory.duckraft_lists"
 """Where the macros are."""
@@ -56,13 +56,18 @@ _MOVED = (
 )
 
 
-def _of_tables(function: str, replaced: str = "") -> str:
-    """The rows of a function about tables: those of the user's tables come from one shard of each."""
+def _of_tables(function: str, replaced: str = "", completed: str = "FROM stored") -> str:
+    """The rows of a function about tables: those of the user's tables come from one shard of each.
+
+    completed: a query that adds what only the catalog has to these rows, which it reads as `stored`.
+    """
     return f"""
-        WITH homes AS (FROM {SCHEMA}.duckraft_homes())
-        SELECT l.* REPLACE ({_MOVED}{replaced})
-        FROM system.main.{function}() AS l JOIN homes AS h
-          ON l.database_name = h.home AND l.table_oid = h.home_oid
+        WITH homes AS (FROM {SCHEMA}.duckraft_homes()), stored AS (
+            SELECT l.* REPLACE ({_MOVED}{replaced})
+            FROM system.main.{function}() AS l JOIN homes AS h
+              ON l.database_name = h.home AND l.table_oid = h.home_oid
+        )
+        FROM ({completed})
         UNION ALL
         SELECT * FROM system.main.{function}() WHERE NOT {_IS_OURS} AND NOT ({_MADE_BY_US.format("table_name")})
           AND table_oid NOT IN (SELECT view_oid FROM homes)
@@ -94,28 +99,53 @@ _VIEW_TEXT = f"""
 """
 """The text of a view with the query that its user wrote; see `fixed_names.py`."""
 
-_BEHIND_OTHERS = 1 << 32
-"""Where the numbers of keys that duckraft keeps begin, behind those of all constraints of DuckDB."""
+_INDEX_OIDS = 1 << 28
+"""The indexes of the catalog have so many OIDs, from this number on: above DuckDB's, and below those of pg_catalog."""
 
 
-def _kept(condition: str) -> str:
-    """The list of those keys `k` that duckraft keeps for the table `h` for which a condition holds."""
-    return f"coalesce(list_filter({keys_sql('h.kept_keys')}, lambda k: {condition}), [])"
+def _kept(field: str) -> str:
+    """Return SQL for a field of what `shown_keys.py` says of the table `h`. It is NULL for a table without keys."""
+    return field_sql("h.kept_keys", field)
 
 
 _WITH_KEYS = f""",
-    left({at_gateway_sql("l.sql")}, -2)
-        || array_to_string(list_transform({_kept("k.is_in_table")}, lambda k: ', ' || k.text), '')
-        || right(l.sql, 2) AS sql,
-    l.has_primary_key OR len({_kept("k.kind = 'PRIMARY KEY'")}) > 0 AS has_primary_key,
-    l.index_count + len({_kept("k.kind <> 'INDEX'")}) AS index_count
+    concat(left({at_gateway_sql(f"coalesce({_kept('text')}, l.sql)")}, -2), {_kept("appended")}, right(l.sql, 2))
+        AS sql,
+    coalesce({_kept("has_primary_key")}, l.has_primary_key) AS has_primary_key,
+    l.index_count + coalesce({_kept("index_count")}, 0) AS index_count
 """
-_KEY_OF_INDEX = _kept("k.kind = 'INDEX' AND lower(k.name) = lower(l.index_name)") + "[1]"
+_CONDITION = f"{_kept('conditions')}[lower(l.index_name)]"
 _UNIQUE_INDEX = f""",
-    l.is_unique OR {_KEY_OF_INDEX} IS NOT NULL AS is_unique,
-    CASE WHEN {_KEY_OF_INDEX} IS NULL THEN l.sql
-         ELSE 'CREATE UNIQUE' || l.sql[7:-2]
-            || coalesce(' WHERE ' || nullif({_KEY_OF_INDEX}.text, ''), '') || ';' END AS sql
+    l.is_unique OR {_CONDITION} IS NOT NULL AS is_unique,
+    coalesce('CREATE UNIQUE' || l.sql[7:-2] || {_CONDITION} || ';', l.sql) AS sql
+"""
+_ALL_INDEXES = f"""
+    FROM stored
+    UNION ALL
+    SELECT 'memory', database_oid, schema_name, schema_oid, i.name,
+        {_INDEX_OIDS} + (view_oid * 256 + i.number) % {_INDEX_OIDS}, table_name, view_oid, i.comment,
+        CAST('{{}}' AS MAP(VARCHAR, VARCHAR)), i.is_unique, false, CAST(i.parts AS VARCHAR), i.text
+    FROM (SELECT *, unnest({_kept("indexes")}) AS i FROM homes AS h)
+    ORDER BY schema_name ASC, index_name ASC
+"""
+# DuckDB lists the NOT NULL constraints that a primary key implies after all others.
+_IMPLIED_LAST = f""",
+    coalesce(CASE l.constraint_type WHEN 'NOT NULL'
+        THEN {AFTER_ALL} + list_position({_kept("implied_not_null")}, l.constraint_column_names[1]) END,
+        l.constraint_index) AS constraint_index
+"""
+_IN_TABLE = (
+    "row_number() OVER (PARTITION BY schema_name, table_name ORDER BY constraint_index ASC, number ASC)"
+)
+_ALL_CONSTRAINTS = f"""
+    SELECT * EXCLUDE (number) REPLACE ({_IN_TABLE} - 1 AS constraint_index) FROM (
+        SELECT * REPLACE ({_IN_TABLE} AS constraint_index) FROM (SELECT *, 0 AS number FROM stored)
+        UNION ALL
+        SELECT 'memory', database_oid, schema_name, schema_oid, table_name, view_oid, k.place,
+            k.kind, k.text, NULL, k.indexes, k.columns, k.name, k.parent, k.parent_columns, k.number
+        FROM (SELECT *, unnest({_kept("constraints")}) AS k FROM homes AS h)
+    )
+    ORDER BY schema_name ASC, table_name ASC, constraint_index ASC
 """
 
 
@@ -142,17 +172,8 @@ FUNCTIONS = {
     "duckdb_columns": _of_tables(
         "duckdb_columns", f", {at_gateway_sql('l.column_default')} AS column_default"
     ),
-    "duckdb_constraints": f"""
-        {_of_tables("duckdb_constraints")}
-        UNION ALL
-        SELECT 'memory', database_oid, schema_name, schema_oid, table_name, view_oid, {_BEHIND_OTHERS} + number,
-            key.kind, key.text, NULL, key.indexes, key.columns, key.name, key.parent, key.parent_columns
-        FROM (SELECT *, unnest({keys_sql("kept_keys")}) AS key,
-                  unnest(range(1, len({keys_sql("kept_keys")}) + 1)) AS number
-              FROM {SCHEMA}.duckraft_homes() WHERE kept_keys IS NOT NULL)
-        WHERE key.kind <> 'INDEX'
-    """,
-    "duckdb_indexes": _of_tables("duckdb_indexes", _UNIQUE_INDEX),
+    "duckdb_constraints": _of_tables("duckdb_constraints", _IMPLIED_LAST, _ALL_CONSTRAINTS),
+    "duckdb_indexes": _of_tables("duckdb_indexes", _UNIQUE_INDEX, _ALL_INDEXES),
     "duckdb_views": f"""
         SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
         WHERE NOT {_IS_OURS} AND NOT ({_MADE_BY_US.format("view_name")})

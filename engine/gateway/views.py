@@ -6,8 +6,8 @@ Leaves to others: sequences (`sequence_blocks.py`), when to show what.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Sequence
+from contextlib import closing, suppress
 from dataclasses import replace
 
 from ..catalog.catalogs import Catalogs
@@ -17,6 +17,8 @@ from ..errors import Error, ProgrammingError
 from ..lazy import logger
 from ..shards import elsewhere
 from ..shards.binding import rows_name, view_name, view_sql
+from ..shards.declarations import local_constraints
+from ..shards.definitions import texts_of
 from ..storage import duck
 from ..types import quote_identifier, quote_string
 from . import shown_triggers
@@ -50,45 +52,56 @@ class GatewayViews:
         self._over_groups: dict[tuple[str, str], GroupedTable] = {}
         self._triggers: list[Trigger] = []
 
-    def show_all(self, tables: Iterable[Table]) -> None:
+    def show_all(self, tables: Sequence[Table]) -> None:
         """Make the views of tables when the database opens: one that cannot be read waits, and keeps no other away."""
-        self._hidden = [table for table in tables if not self._is_shown(table)]
+        self._hidden = self._show_readable(tables)
         for table in self._hidden:
             log.warning('table "%s" cannot be read: a column calls a macro that was dropped', table.name)
         self.make_definitions()
 
-    def _is_shown(self, table: Table) -> bool:
-        """Make the views of a table, unless a function is missing for them: whether they are there."""
-        try:
-            self._show([table])
-        except ProgrammingError as error:
-            if error.sqlstate != "42883":
-                raise
-            return False
-        return True
+    def _show_readable(self, tables: Sequence[Table]) -> list[Table]:
+        """Make the views of tables. Returns those for which a function is missing."""
+        hidden = []
+        for table, text in self._with_texts(tables):
+            try:
+                self._show(table, text)
+            except ProgrammingError as error:
+                if error.sqlstate != "42883":
+                    raise
+                hidden.append(table)
+        return hidden
 
     def show(self, *tables: Table) -> None:
         """Make or renew the views of tables, and what was waiting for them."""
-        self._show(tables)
+        for table, text in self._with_texts(tables):
+            self._show(table, text)
         self.make_definitions()
 
-    def _show(self, tables: Iterable[Table]) -> None:
-        for table in tables:
-            for sql in view_sql(table):
-                duck.execute(self._instance, sql)
-            self._show_keys(table)
+    def _with_texts(self, tables: Sequence[Table]) -> list[tuple[Table, str | None]]:
+        texts = texts_of(self._instance, [table for table in tables if local_constraints(table)])
+        return [(table, texts.get(table.key)) for table in tables]
 
-    def _show_keys(self, table: Table) -> None:
-        """Where the lists of constraints find them (`user_catalog.py`)."""
-        if table.kept_keys:
-            told = quote_string(keys_json(self._instance, table))
-            duck.execute(self._instance, f"COMMENT ON VIEW {view_name(table)} IS {told}")
+    def _show(self, table: Table, text: str | None) -> None:
+        """Use one transaction, so that no list shows the table without its keys. Closing rolls it back."""
+        with closing(duck.cursor(self._instance)) as connection:
+            duck.execute(
+                connection, ";".join(["BEGIN", *view_sql(table), *self._keys_sql(table, text), "COMMIT"])
+            )
+
+    def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:
+        """Return the statements after which the lists (`user_catalog.py`) have a table's keys and indexes."""
+        if not (table.kept_keys or table.indexes):
+            return []
+        return [
+            f"COMMENT ON VIEW {view_name(table)} IS {quote_string(keys_json(self._instance, table, text))}"
+        ]
 
     def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:
         """Make or renew what shows tables whose rows are in groups of nodes."""
         for one in tables:
             elsewhere.make(self._instance, one)
-            self._show_keys(one.table)
+            for sql in self._keys_sql(one.table):
+                duck.execute(self._instance, sql)
             self._over_groups[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
@@ -130,7 +143,7 @@ class GatewayViews:
 
     def make_definitions(self) -> None:
         """Make those definitions that are waiting and can be made. They may name each other in any order."""
-        self._hidden = [table for table in self._hidden if not self._is_shown(table)]
+        self._hidden = self._show_readable(self._hidden)
         self.show_triggers()
         if not self._waiting:
             return

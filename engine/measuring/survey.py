@@ -106,7 +106,7 @@ def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
     kept = (
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
-    unique = (table.key for table in gateway.catalog.listed_tables() if table.unique_keys)
+    unique = (table.key for table in gateway.catalog.listed_tables() if table.declared_global_keys)
     with gateway.asking(about_rows=False) as connection:
         return linked_tables(connection).union(*kept, unique)
 

@@ -19,7 +19,7 @@ from ..gateway.connections.table_locks import Uses
 from ..results.arrow import ArrowRows
 from ..results.result import Result
 from ..sharding.keys import types_of
-from ..shards.definitions import constraints_of
+from ..shards.declarations import declared_constraints, local_constraints
 from ..shards.names import shard_table
 from ..shards.states import typed_nulls_of
 from ..storage.value_codec import read_value, write_value
@@ -28,7 +28,9 @@ from ..transactions.locks import Mode
 from ..types import Column, Parameters, Row
 from .interface import Mark, Scan, Scans, ValueWait
 from .local import LocalParticipant
+from .markers import TAKES_BATCHES
 from .placed_rows import placement_sql
+from .unique_checks import takes_batches
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
@@ -98,17 +100,18 @@ class _Part:
     def definition(self) -> tuple[object, ...]:
         """The columns with their types, the primary key, and the given name of each constraint with its text."""
         table = self._table
+        has_names = table.constraint_names or any(one.is_named for _, one in local_constraints(table))
         with self._gateway.asking(about_rows=False) as connection:
-            texts = [one.text for one in constraints_of(connection, table)] if table.constraint_names else []
+            named = declared_constraints(connection, table) if has_names else []
         columns = [(one.name, one.type) for one in table.columns]
-        return columns, table.primary_key, list(zip(table.constraint_names, texts, strict=False))
+        return columns, table.primary_key, [(name, one.text) for one, name in named]
 
     def typed_nulls(self) -> list[tuple[str, str]]:
         with self._gateway.asking(about_rows=False) as connection:
             return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
-        return placement_sql(self._table)
+        return placement_sql(self._table) + TAKES_BATCHES * takes_batches(self._gateway, self._table)
 
     def mark(self) -> Mark:
         return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())

@@ -67,16 +67,18 @@ SOURCES: Contents = {
     """,
     "source_enums": f"FROM {LISTS}.duckdb_types() WHERE {_MINE} AND logical_type = 'ENUM'",
     "source_constraints": f"""
-        SELECT c.* EXCLUDE (number) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
+        SELECT c.* EXCLUDE (number, of_type) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
                 WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
             {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_MANY} AS oid,
             list_transform(c.constraint_column_indexes, lambda i: i + 1) AS keys,
             coalesce(d.deferrable, false) AS deferrable, coalesce(d.deferred, false) AS deferred,
             coalesce(d.on_delete, 'NO ACTION') AS on_delete, coalesce(d.on_update, 'NO ACTION') AS on_update
-        FROM (SELECT *, row_number() OVER (PARTITION BY table_oid ORDER BY constraint_index) AS number
+        FROM (SELECT *, row_number() OVER (PARTITION BY table_oid ORDER BY constraint_index) AS number,
+                  row_number() OVER (PARTITION BY table_oid, constraint_type ORDER BY constraint_index) AS of_type
               FROM {LISTS}.duckdb_constraints() WHERE database_name = 'memory' AND constraint_type <> 'NOT NULL') AS c
         LEFT JOIN {S}.source_named AS n ON n.schema_name = lower(c.schema_name)
-            AND n.table_name = lower(c.table_name) AND n.number = c.number
+            AND n.table_name = lower(c.table_name)
+            AND n.number = CASE n.among WHEN 'all' THEN c.number WHEN c.constraint_type THEN c.of_type END
         LEFT JOIN {S}.source_foreign_keys AS d ON d.schema_name = lower(c.schema_name)
             AND d.table_name = lower(c.table_name) AND d.constraint_name = c.constraint_name
     """,

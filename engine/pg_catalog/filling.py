@@ -14,6 +14,7 @@ from ..errors import ProgrammingError
 from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
+from ..shards.declarations import local_constraints
 from ..sql.full_names import with_full_names
 from ..storage import duck
 from ..types import quote_string
@@ -186,15 +187,16 @@ def _numbered(gateway: Gateway) -> static.Columns:
 
 
 def _named(gateway: Gateway) -> static.Columns:
-    """The names that users gave constraints, with the constraints' numbers."""
+    """The names that users gave constraints, each with its number among those of a type, or among all."""
+    rows = []
+    for table in gateway.catalog.listed_tables():
+        names = {"CHECK" if table.has_bare_shards else "all": list(table.constraint_names)}
+        for key, declared in local_constraints(table):
+            names.setdefault(key.kind.value, []).append(key.name if declared.is_named else "")
+        for among, listed in names.items():
+            rows += [(*table.key, among, number, name) for number, name in enumerate(listed, 1) if name]
     return static.columns(
-        "schema_name:VARCHAR table_name:VARCHAR number:BIGINT constraint_name:VARCHAR",
-        [
-            (*table.key, number, name)
-            for table in gateway.catalog.listed_tables()
-            for number, name in enumerate(table.constraint_names, 1)
-            if name
-        ],
+        "schema_name:VARCHAR table_name:VARCHAR among:VARCHAR number:BIGINT constraint_name:VARCHAR", rows
     )
 
 
@@ -211,7 +213,7 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
         + [
             (*table.key, key.name, key.deferrable, key.deferred, None, None)
             for table in gateway.catalog.listed_tables()
-            for key in table.unique_keys
+            for key in table.declared_global_keys
         ],
     )
 

@@ -255,9 +255,8 @@ def _set_session(context: Context, modes: Modes) -> Result:
 
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
     """SET CONSTRAINTS, which outside of a transaction has nothing to be about."""
-    known = {
-        key.name.lower(): key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys
-    }
+    keys = (key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys)
+    known = {key.name.lower(): key for key in sorted(keys, key=lambda key: key.deferrable)}
     for name in names:
         if name not in known:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate="42704")

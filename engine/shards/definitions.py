@@ -58,6 +58,15 @@ def text_of(connection: duck.Connection, table: Table) -> str | None:
     return found[0][0] if found else None
 
 
+def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
+    """Return `text_of` for local tables by their keys, with at most one pass over DuckDB's catalog."""
+    if len(tables) < 2:
+        return {table.key: text_of(connection, table) for table in tables}
+    query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"
+    texts = {tuple(map(str.lower, place)): sql for *place, sql in duck.rows(connection, query)}
+    return {table.key: texts.get(tuple(map(str.lower, _place(table)))) for table in tables}
+
+
 def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
     """(name, CREATE TABLE) of each table on each shard."""
     return duck.rows(
@@ -168,12 +177,16 @@ def default_name(table: str, kind: str, columns: Sequence[str]) -> str:
 def keys_of(
     connection: duck.Connection, table: Table, kinds: Collection[str] = ("PRIMARY KEY", "UNIQUE")
 ) -> list[tuple[str, ...]]:
-    """The columns of each of its constraints of these kinds."""
+    """The columns of each of its keys of these kinds that DuckDB enforces."""
+    if table.has_bare_shards:
+        return []
     return [one.columns for one in constraints_of(connection, table) if one.kind in kinds]
 
 
 def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> list[Index]:
     """The indexes that one shard of it has."""
+    if table.has_bare_shards:
+        return []
     place = _place(table, number)
     found = duck.rows(
         connection,
@@ -202,6 +215,8 @@ def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
 
 def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
     """The columns of a table that are unique together, by constraints or by indexes."""
+    if table.has_bare_shards:
+        return []
     indexes = [indexed_columns(index.sql) for index in indexes_of(connection, table) if index.is_unique]
     return keys_of(connection, table) + indexes
 
@@ -228,6 +243,8 @@ def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[st
 
 def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> list[Table]:
     """The table that has an index of this (schema, name), if one has."""
+    if (owner := catalog.table_with_index(*name)) is not None:
+        return [owner]
     found = duck.rows(
         connection,
         "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
@@ -251,6 +268,8 @@ def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> l
 
 def children_of(connection: duck.Connection, table: Table) -> list[str]:
     """The names of the tables, in the same schema, whose foreign keys, as DuckDB keeps them, refer to this one."""
+    if table.has_bare_shards:
+        return []
     found = duck.rows(
         connection,
         "SELECT DISTINCT table_name FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from ..errors import NotSupportedError, ProgrammingError
+from ..errors import InternalError, NotSupportedError, ProgrammingError
 from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
@@ -18,6 +18,7 @@ _OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
 
 _OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 
+_NESTING = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 """What `ON DELETE` and `ON UPDATE` may say."""
 
@@ -78,7 +79,7 @@ def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
     depth = 0
     for lexeme in lexemes:
         symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth += {"(": 1, "[": 1, ")": -1, "]": -1}.get(symbol, 0)
+        depth += _NESTING.get(symbol, 0)
         if symbol == "," and depth == 1:
             items.append([])
         elif not (symbol == "(" and depth == 1):
@@ -142,6 +143,24 @@ def names_in(item: list[Lexeme]) -> list[str]:
             start = next((at for at in range(index) if item[at].upper == "FOREIGN"), index)
         names.append(_name_before(item, start)[0] or "")
     return names
+
+
+def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
+    """Return where these keywords begin a constraint in one part of a table definition."""
+    return [
+        (item[at].start, item[at + len(words) - 1].end)
+        for at in _outermost(item)
+        if tuple(one.upper for one in item[at : at + len(words)]) == words and item[at - 1].upper != "IS"
+    ]
+
+
+def behind_name(sql: str, word: str) -> str:
+    """Return what follows the name after a keyword, in a statement that DuckDB has written."""
+    lexemes = significant(sql)
+    found = name_at(lexemes, [lexeme.upper for lexeme in lexemes].index(word) + 1)
+    if found is None:
+        raise InternalError(f"no name follows {word} in {sql}")
+    return sql[lexemes[found[1]].start :].rstrip("; \n")
 
 
 def indexed_columns(sql: str) -> tuple[str, ...]:
@@ -210,9 +229,8 @@ def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tu
             own = blanked(text, [(clause.start, clause.end) for clause in clauses])[
                 item[0].start : item[-1].end
             ]
-            written.append(
-                own + " NOT NULL" * (not is_of_table(item) and item[0].identifier.lower() in required)
-            )
+            is_required = not is_of_table(item) and item[0].identifier.lower() in required
+            written.append(own + " NOT NULL" * (is_required and not spans_of(item, "NOT", "NULL")))
     return f"({', '.join(written)})" if found else text, found
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...access.roles import RELATION
 from ...archive.timeline import Timeline
-from ...catalog.model import Table
+from ...catalog.model import KeyKind, Table
 from ...coordination.outline import GroupOutline, group_in
 from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
@@ -26,14 +26,16 @@ from ...results.result import Result
 from ...running.context import Context
 from ...running.defining.constraint_names import some_names
 from ...running.defining.definitions import changing_definitions
+from ...running.defining.local_keys import with_name
 from ...running.distributed.connections.sessions import sessions_of
 from ...services.backups import RestoredTable
 from ...services.sessions import Client
+from ...shards.declarations import declared_constraints
 from ...shards.definitions import constraints_of
 from ...sql.lexer import significant
 from ...sql.moments import datetime_of
 from ...sql.statement import Statement
-from ...storage import interruption
+from ...storage import duck, interruption
 from ...types import Parameters, quote_identifier
 from ..clusters import ClusterArchive
 from ..companions import Companions
@@ -257,9 +259,25 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
         for target, rights in plan.rights.items():
             access = rights.given(target, access) if target in made else access
         table = replace(
-            table,
-            constraint_names=some_names(former.constraint_names(constraints_of(connection, table))),
+            _with_constraint_names(connection, former, table),
             replication=former.table.replication,
             is_pinned=former.table.is_pinned,
         )
         gateway.views.publish(catalog.with_table(table).with_access(access))
+
+
+def _with_constraint_names(connection: duck.Connection, former: FormerTable, table: Table) -> Table:
+    """Return the restored table with the names that users had given its checks and local keys."""
+    made = [one for one, _ in declared_constraints(connection, table)]
+    names = former.constraint_names(made)
+    if not table.has_bare_shards:
+        return replace(table, constraint_names=some_names(names))
+    of_keys = (name for one, name in zip(made, names, strict=True) if one.kind != "CHECK")
+    of_checks = (name for one, name in zip(made, names, strict=True) if one.kind == "CHECK")
+    keys = (
+        with_name(key, name)
+        if key.declaration and key.kind is not KeyKind.INDEX and (name := next(of_keys))
+        else key
+        for key in table.unique_keys
+    )
+    return replace(table, unique_keys=tuple(keys), constraint_names=some_names(of_checks))

@@ -14,9 +14,10 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.outline import Definition, foreign_keys
 from ...lazy import dataclass
-from ...running.defining.blueprints import Blueprint, blueprint_of
+from ...running.defining.blueprints import Blueprint, declared_blueprint
 from ...running.defining.sequences import drawn_by
-from ...shards.definitions import Constraint, constraints_of, default_name
+from ...shards.declarations import declared_constraints
+from ...shards.definitions import Constraint, default_name
 from ...shards.names import table_on
 from ...sql.constraints import without_foreign_keys
 from ...sql.declared_types import POSTGRESQL, declared_types, redeclared
@@ -55,7 +56,7 @@ class FormerSequence:
 
 @dataclass(frozen=True, slots=True)
 class FormerTable:
-    """catalog: of its database. constraints: those that DuckDB keeps. sequences: that it draws from, or owns.
+    """catalog: of its database. constraints: as `declared_constraints`. sequences: that it draws from, or owns.
 
     foreign_keys: its own, each as what stands behind ADD. referring: the statements that make those of other tables.
     stored: the table as a database with its rows has it, which for a distributed one is a group.
@@ -63,7 +64,7 @@ class FormerTable:
 
     catalog: Catalog
     blueprint: Blueprint
-    constraints: list[Constraint]
+    constraints: list[tuple[Constraint, str]]
     sequences: list[FormerSequence]
     foreign_keys: list[str]
     referring: list[Definition]
@@ -77,8 +78,8 @@ class FormerTable:
         drawn = drawn_by(past, [table])
         owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
         with source.asking() as connection:
-            blueprint = replace(blueprint_of(connection, stored), table=table)
-            constraints = constraints_of(connection, stored)
+            blueprint = replace(declared_blueprint(connection, stored), table=table)
+            constraints = declared_constraints(connection, stored)
         with past.asking() as connection:
             sequences = [_sequence(connection, one) for one in (*drawn, *owned)]
         own: list[str] = []
@@ -131,7 +132,7 @@ class FormerTable:
         index_name: gives the name that one of its indexes is to have.
         """
         table = self.table
-        kept = {key.name.lower(): key for key in table.unique_keys if key.kind is KeyKind.INDEX}
+        kept = {key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX}
         indexes = []
         for index, is_unique, keys, comment in self.blueprint.indexes:
             key = kept.get(index.lower())  # Its condition is kept in parentheses.
@@ -149,7 +150,9 @@ class FormerTable:
         head = "CREATE TABLE t "
         text = without_foreign_keys(head + with_sequences(self.blueprint.columns_sql, drawn))
         text = redeclared(text, declared_types(self.table.columns), lambda kind, _: f"{POSTGRESQL}.{kind}")
-        kept = [self._constraint(key) for key in self.table.unique_keys if key.kind is not KeyKind.INDEX]
+        kept = [
+            self._constraint(key) for key in self.table.declared_global_keys if key.kind is not KeyKind.INDEX
+        ]
         return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *kept]) + ")"
 
     def _constraint(self, key: UniqueKey) -> str:
@@ -161,7 +164,7 @@ class FormerTable:
     def constraint_names(self, made: list[Constraint]) -> list[str]:
         """The names that users gave, for the same constraints in the order that a new table has them in."""
         given: dict[str, list[str]] = {}
-        for one, name in zip(self.constraints, self.stored.constraint_names, strict=False):
+        for one, name in self.constraints:
             given.setdefault(one.text, []).append(name)
         return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
 

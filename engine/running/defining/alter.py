@@ -40,7 +40,8 @@ from ...types import INTEGER_TYPES, Column, quote_identifier
 from ..context import Context
 from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
-from .constraint_names import names_after
+from .catalog_indexes import with_indexes_rebound
+from .constraint_names import names_after, with_keys_in_place
 from .conversions import with_checked_conversion
 from .declaring import declared_enums, with_declared, with_enum_names
 from .distributed_tables import alter_in_groups
@@ -50,6 +51,7 @@ from .indexed import change_indexed
 from .indexes import drop_index
 from .kept_keys import with_column_renamed, with_table_renamed
 from .keying import add_primary_key
+from .local_keys import with_default_names
 from .objects import run_and_publish
 from .rebuilt import rebuilt
 from .replicating import set_mode
@@ -195,6 +197,10 @@ def _alter_shards(
         changed = _reread(connection, catalog.tables[table.key], renamed)
         changed = replace(changed, columns=with_declared(changed.columns, table.columns, declared, renamed))
         changed = replace(changed, constraint_names=names_after(gateway, connection, table, rest))
+        if words[0] == "DROP":
+            changed = with_keys_in_place(gateway, connection, changed)
+        if not set(table.columns) <= set(changed.columns):
+            changed = with_indexes_rebound(gateway, changed, renamed)
         changed = keys.after(gateway, connections, changed, writers)
         catalog = catalog.with_table(changed)
         return catalog if renamed is None else with_column_renamed(catalog, changed, *renamed)
@@ -233,7 +239,7 @@ def _rename_table(
     name: str,
     statements: dict[int, list[Composed]],
 ) -> None:
-    renamed = replace(table, name=name)
+    renamed = with_default_names(replace(table, name=name))
     if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
         raise NotSupportedError(
             f'cannot rename table "{table.name}" because DuckDB would not update its foreign key',

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ...catalog.model import Catalog, ForeignKey, KeyKind, Table
+from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
 from ...constraints.checks import check_link, check_unique
 from ...constraints.finder import Finder
 from ...constraints.kept import columns_in, link_of, unique_of
@@ -22,6 +22,7 @@ from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...shards.declarations import listed_name
 from ...shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
 from ...shards.elsewhere import defining_table
 from ...shards.names import shard_table, user_table
@@ -38,13 +39,15 @@ from ...sql.words import Words
 from ...types import quote_identifier
 from ..context import Context
 from .added_unique import item_added
+from .catalog_indexes import check_local_index, uses_column, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
 from .indexes import drop_unique_index
 from .kept_keys import check_types, with_keys
+from .local_keys import with_name
 from .shard_changes import Writers
-from .unique_keys import free_name, is_kept, with_constraints, without_key
+from .unique_keys import check_constraint, free_name, is_kept, with_constraints, without_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,8 +72,12 @@ class AlteredKeys:
         foreign = tuple(key for key in table.foreign_keys if name not in map(str.lower, key.columns))
         table = replace(table, foreign_keys=foreign)
         for key in table.unique_keys:
-            if name in columns_in(table, key):
-                table = without_key(table, key)
+            if uses_column(", ".join([*key.parts, key.condition]), name):
+                is_index = key.kind is KeyKind.INDEX
+                table = without_catalog_index(table, key.name) if is_index else without_key(table, key)
+        table = replace(
+            table, indexes=tuple(one for one in table.indexes if not uses_column(one.definition, name))
+        )
         return without_keys_on(
             catalog.with_table(table),
             table,
@@ -103,7 +110,13 @@ class AlteredKeys:
             changed = with_constraints(gateway, table, self.unique, taken)
             changed = with_keys(gateway, changed, keys_of(connection, table), self.foreign, taken)
             for key in changed.unique_keys:
-                if key not in table.unique_keys or self.retyped in columns_in(table, key):
+                if self._retypes(key.columns) and key.kind is not KeyKind.INDEX:
+                    check_constraint(gateway, changed, key.kind, key.columns)
+                if self.retyped and writers and key.declaration and key.kind is KeyKind.INDEX:
+                    # The index may depend on the column through a generated one.
+                    for shard, home in enumerate(table.placements):
+                        check_local_index(gateway, writers[home].connection, changed, key, shard)
+                elif key not in table.unique_keys or self.retyped in columns_in(table, key):
                     check_unique(finder, unique_of(gateway, changed, key, connection))
         for foreign in changed.foreign_keys:
             parent = (
@@ -192,28 +205,39 @@ def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
         raise ProgrammingError(
             f'syntax error at or near "{behind[0].text}"', sqlstate="42601", position=behind[0].start + 1
         )
-    gateway, connections = context.gateway, context.connections
-    changed = AlteredKeys(foreign, unique).after(gateway, connections, table, None)
-    required = [
-        f"ALTER {quote_identifier(name)} SET NOT NULL"
-        for name in changed.primary_key
-        if not table.primary_key
-    ]
-    if not required or table.is_distributed:
-        gateway.views.publish(gateway.catalog.with_table(changed))
-        for action in required:
+    changed = AlteredKeys(foreign, unique).after(context.gateway, context.connections, table, None)
+    required = () if table.primary_key else changed.primary_key
+    _publish(context, table, context.gateway.catalog.with_table(changed), required, "SET NOT NULL")
+    return True
+
+
+def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence[str], change: str) -> None:
+    """Put a catalog with other keys in force, together with a change to the columns of the primary key."""
+    gateway, actions = context.gateway, [f"ALTER {quote_identifier(name)} {change}" for name in columns]
+    if not actions or table.is_distributed:
+        gateway.views.publish(catalog)
+        for action in actions:
             alter_in_groups(context, table, f"ALTER TABLE {user_table(table)} {action}")
-        return True
+        return
     statements = {
         home: [
-            Composed(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in required
+            Composed(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in actions
         ]
         for number, home in enumerate(table.placements)
     }
     before = gateway.catalog.version
-    change_indexed(gateway, connections, table, statements, lambda _: gateway.catalog.with_table(changed))
+    change_indexed(gateway, context.connections, table, statements, lambda _: replace(catalog, pending=None))
     gateway.views.show_since(before)
-    return True
+
+
+def _key_called(table: Table, name: str) -> UniqueKey | None:
+    """Return the constraint in `unique_keys` that has this name, or else is listed under it."""
+    keys = [key for key in reversed(table.unique_keys) if key.kind is not KeyKind.INDEX]
+    by_name = {listed_name(table, key).lower(): key for key in keys}
+    by_name = {
+        listed: key for listed, key in by_name.items() if listed not in map(str.lower, table.constraint_names)
+    }
+    return (by_name | {key.name.lower(): key for key in keys}).get(name.lower())
 
 
 def _drop(context: Context, table: Table, words: Words) -> bool:
@@ -231,11 +255,11 @@ def _drop(context: Context, table: Table, words: Words) -> bool:
     if foreign != table.foreign_keys:
         gateway.views.publish(gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
         return True
-    for key in table.unique_keys:
-        if key.name.lower() == name.lower() and key.kind is not KeyKind.INDEX:
-            catalog = unneeded(key.columns)
-            gateway.views.publish(catalog.with_table(without_key(catalog.table_of(table.key), key)))
-            return True
+    if (key := _key_called(table, name)) is not None:
+        catalog = unneeded(key.columns)
+        catalog = catalog.with_table(without_key(catalog.table_of(table.key), key))
+        _publish(context, table, catalog, key.implied_not_null, "DROP NOT NULL")
+        return True
     with gateway.asking() as connection:
         found = constraint_called(connection, table, name)
     if found is not None:
@@ -263,8 +287,7 @@ def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
         table,
         foreign_keys=tuple(replace(key, name=named(key.name)) for key in table.foreign_keys),
         unique_keys=tuple(
-            key if key.kind is KeyKind.INDEX else replace(key, name=named(key.name))
-            for key in table.unique_keys
+            with_name(key, after) if key is _key_called(table, before) else key for key in table.unique_keys
         ),
         constraint_names=tuple(map(named, names)) if after in map(named, names) else table.constraint_names,
     )

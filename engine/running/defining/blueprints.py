@@ -9,15 +9,20 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.codec import table_from_json, table_to_json
+from ...catalog.model import KeyKind
 from ...errors import InternalError
 from ...lazy import dataclass
+from ...shards.declarations import declared_constraints, declared_text, local_constraints
 from ...shards.definitions import comments_of, indexes_of, text_of
 from ...shards.shapes import shape_on
 from ...sql.collations import collations_in
+from ...sql.constraints import behind_name, is_of_table, items_of, unique_keys_in
 from ...sql.lexer import significant
-from ...sql.names import name_at
 from ...sql.sequences import at_gateway, from_groups
 from ...types import quote_identifier, quote_string
+from .catalog_indexes import with_catalog_index
+from .constraint_names import some_names
+from .local_keys import with_bare_shards, without_local_keys
 from .shape import column_list
 
 if TYPE_CHECKING:
@@ -62,6 +67,13 @@ class Blueprint:
         columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
         return Blueprint(table, columns_sql, (), (), (), (), ())
 
+    def for_bare_shards(self, table: Table) -> Blueprint:
+        """Return a declared blueprint for a new table, with the local keys and the indexes moved into that."""
+        table, columns_sql = with_bare_shards(table, self.columns_sql)
+        for name, is_unique, definition, comment in self.indexes:
+            table = with_catalog_index(table, name, definition, comment, is_local_key=is_unique)
+        return replace(self, table=table, columns_sql=columns_sql, indexes=(), unique_keys=())
+
     def packed(self) -> tuple[Any, ...]:
         """It as plain values."""
         rest = (self.indexes, self.comments, self.unique_keys, self.generated, self.parents)
@@ -73,21 +85,18 @@ class Blueprint:
         return cls(table_from_json(values[0]), *values[1:])
 
 
-def blueprint_of(connection: duck.Connection, table: Table, *, for_its_shards: bool = False) -> Blueprint:
-    """That of a table of this database. Raises errors.Error.
-
-    for_its_shards: with what stands for sequences there, in the place of what a user has written.
-    """
+def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
+    """Return the blueprint of a table as its shards store it. Raises errors.Error."""
     text = text_of(connection, table)
     if text is None:
         raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
-    columns_sql = _behind_name(text, "TABLE")
+    columns_sql = behind_name(text, "TABLE")
     shape: Shape = shape_on(connection, table.placements[0], table.schema, table.name)
     indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)
     return Blueprint(
         table,
-        columns_sql if for_its_shards else from_groups(at_gateway(columns_sql)),
-        tuple((one.name, one.is_unique, _behind_name(one.sql, "ON"), one.comment) for one in indexes),
+        columns_sql,
+        tuple((one.name, one.is_unique, behind_name(one.sql, "ON"), one.comment) for one in indexes),
         tuple(sorted(comments_of(connection, table).items())),
         shape.keys,
         shape.generated,
@@ -95,10 +104,33 @@ def blueprint_of(connection: duck.Connection, table: Table, *, for_its_shards: b
     )
 
 
-def _behind_name(sql: str, word: str) -> str:
-    """What follows the name that stands behind a word, in a statement that DuckDB has written."""
-    lexemes = significant(sql)
-    found = name_at(lexemes, [lexeme.upper for lexeme in lexemes].index(word) + 1)
-    if found is None:
-        raise InternalError(f"no name follows {word} in {sql}")
-    return sql[lexemes[found[1]].start :].rstrip("; \n")
+def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
+    """Return the blueprint of a table as it was declared, which every release can read. Raises errors.Error.
+
+    Its statements have the local keys and the indexes, and call sequences as the user did.
+    """
+    stored = blueprint_of(connection, table)
+    columns_sql = from_groups(at_gateway(declared_text(connection, table, stored.columns_sql)))
+    unique = {key.name for key in table.declared_local_keys if key.kind is KeyKind.INDEX}
+    indexes = sorted((one.name, one.name in unique, one.definition, one.comment) for one in table.indexes)
+    keys = local_constraints(table)
+    has_names = table.constraint_names or any(declared.is_named for _, declared in keys)
+    names = _names_in_order(connection, table, columns_sql) if has_names else ()
+    return replace(
+        stored,
+        table=replace(without_local_keys(table), constraint_names=names),
+        columns_sql=columns_sql,
+        indexes=(*stored.indexes, *indexes),
+        unique_keys=(*stored.unique_keys, *(key.columns for key, _ in keys)),
+    )
+
+
+def _names_in_order(connection: duck.Connection, table: Table, columns_sql: str) -> tuple[str, ...]:
+    """Return the given names of the constraints in the order of DuckDB's text, which has the inline keys first."""
+    left, names = declared_constraints(connection, table), []
+    for item in items_of(significant(columns_sql)[:-1]):
+        for clause in () if is_of_table(item) else unique_keys_in(item):
+            wanted = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, clause.columns
+            at = next(at for at, (one, _) in enumerate(left) if (one.kind, one.columns) == wanted)
+            names.append(left.pop(at)[1])
+    return some_names([*names, *(name for _, name in left)])

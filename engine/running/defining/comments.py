@@ -1,12 +1,14 @@
-"""COMMENT ON: comments of tables, columns and indexes are in the shards, those of all else in the catalog.
+"""COMMENT ON: comments of tables, columns and legacy indexes are in the shards, all others in the catalog.
 
 Leaves to others: saying the catalog's comments again when the database opens (`gateway/views.py`).
 """
 
 from __future__ import annotations
 
-from ...catalog.model import Catalog, Comment
-from ...gateway.composed import Composed
+from dataclasses import replace
+
+from ...catalog.model import Catalog, Comment, Table
+from ...gateway.composed import Composed, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...results.result import Result
@@ -20,6 +22,7 @@ from ..context import Context
 from .distributed_tables import alter_in_groups, with_index
 from .objects import run_and_publish
 from .shard_changes import change_shards
+from .unique_keys import empty_copy
 
 _KINDS = {"FUNCTION": "MACRO"}
 
@@ -40,6 +43,12 @@ def comment_on(context: Context, sql: str) -> Result:
     distributed = with_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
     if distributed is not None and kind in ("INDEX", "TABLE", "VIEW", "COLUMN"):
         alter_in_groups(context, distributed.table, sql)
+    elif (
+        kind == "INDEX"
+        and rest
+        and (table := gateway.catalog.table_with_index(*gateway.schema_and_name(owner)))
+    ):
+        _comment_on_index(gateway, table, owner[-1], (sql[rest[0].start :], rest[0].start))
     elif statements := _on_shards(gateway, sql, kind, owner, column, rest):
         # Plans do not depend on a comment, but each change of the shards has a version of its own.
         change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
@@ -47,6 +56,17 @@ def comment_on(context: Context, sql: str) -> Result:
         changed = _kept(gateway, connections, kind, owner, column, rest)
         run_and_publish(gateway, connections, sql, None, None if changed is None else lambda: changed)
     return Result((), "COMMENT")
+
+
+def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[str, int]) -> None:
+    """Comment on an index of the catalog. clause: the text from IS on, which DuckDB parses, and its offset."""
+    with empty_copy(gateway, table) as connection:
+        execute(connection, Composed(((f"COMMENT ON TABLE {quote_identifier(table.name)} ", None), clause)))
+        ((text,),) = duck.rows(
+            connection, "SELECT comment FROM system.main.duckdb_tables() WHERE database_name = 'temp'"
+        )
+    indexes = (replace(one, comment=text) if one is table.index(name) else one for one in table.indexes)
+    gateway.views.publish(gateway.catalog.with_table(replace(table, indexes=tuple(indexes))))
 
 
 def _on_shards(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from itertools import repeat
 
 from ...catalog.model import Table
 from ...gateway.gateway import Gateway
+from ...shards.declarations import local_constraints
 from ...shards.definitions import constraints_of
 from ...sql.constraints import names_in
 from ...sql.lexer import Lexeme
@@ -36,3 +38,19 @@ def names_after(
         return some_names(known)  # Texts may have changed with the name of a column.
     named, new = dict(zip(texts, known, strict=True)), iter(added)
     return some_names(named[text] if text in named else next(new, "") for text in now)
+
+
+def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
+    """Return a table whose local keys keep their order among the CHECK constraints that an uncommitted DROP left."""
+    if not any(declared.checks_before for _, declared in local_constraints(table)):
+        return table
+    left = {one.text for one in constraints_of(connection, table)}
+    with gateway.asking(about_rows=False) as before:
+        stays = [one.text in left for one in constraints_of(before, table)]
+    keys = (
+        replace(key, declaration=replace(declared, checks_before=sum(stays[: declared.checks_before])))
+        if (declared := key.declaration)
+        else key
+        for key in table.unique_keys
+    )
+    return replace(table, unique_keys=tuple(keys))

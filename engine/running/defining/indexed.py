@@ -142,7 +142,7 @@ def around_indexes(
     dropping = [f"DROP INDEX {schema}.{quote_identifier(index.name)}" for index in indexes]
     indexes = [index for index in indexes if keeps(index.sql)]
     target = f"{schema}.{quote_identifier(name or table.name)}"
-    making = [_made_again(index.sql, target, renamed) for index in indexes]
+    making = [made_again(index.sql, target, renamed) for index in indexes]
     making += [
         f"COMMENT ON INDEX {schema}.{quote_identifier(index.name)} IS {quote_string(index.comment)}"
         for index in indexes
@@ -155,7 +155,7 @@ def _ours(text: str) -> Composed:
     return Composed(((text, None),))
 
 
-def _made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
+def made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
     """A CREATE INDEX on this table, which stands there by its full name; its column may have been renamed."""
     lexemes = significant(sql.rstrip("; "))
     at = next(index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON")

@@ -1,7 +1,7 @@
-"""CREATE INDEX and DROP INDEX: an index of a sharded table is on each of its shards, or on none.
+"""CREATE INDEX and DROP INDEX. For a table with bare shards they change only the catalog.
 
-DuckDB has no partial indexes, and keeps unique what one shard has. So there they are whole, and not unique unless they
-have the shard key; the catalog has the unique key.
+A legacy table has a DuckDB index on each shard. DuckDB has no partial indexes, and sees one shard. So there the index
+of a global key covers all rows and is not unique; the catalog has the key.
 Leaves to others: how the shards change together (`shard_changes.py`).
 """
 
@@ -27,10 +27,11 @@ from ...sql.several import dropped_names
 from ...storage import duck
 from ...types import quote_identifier
 from ..context import Context
+from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
 from .distributed_tables import alter_in_groups, with_index
 from .foreign_keys import without_keys_on
 from .shard_changes import change_shards
-from .unique_keys import check_index, free_name, is_kept_index, key_of_index
+from .unique_keys import check_index, free_name, is_global_index, key_of_index
 
 
 def create_index(context: Context, sql: str) -> Result:
@@ -45,7 +46,10 @@ def create_index(context: Context, sql: str) -> Result:
     words = [lexeme.upper for lexeme in lexemes[:at]]
     name = object_name(sql, "INDEX")[-1]
     index = table.schema, name
-    if homes_of_index(gateway.instance, gateway.catalog, index) or with_index(gateway, index):
+    is_local = gateway.catalog.table_with_index(*index) or homes_of_index(
+        gateway.instance, gateway.catalog, index
+    )
+    if is_local or with_index(gateway, index):
         if "EXISTS" in words:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
@@ -56,6 +60,10 @@ def create_index(context: Context, sql: str) -> Result:
         alter_in_groups(context, table, sql)
         return Result((), "CREATE INDEX")
     start, end = lexemes[at].start, lexemes[found[1] - 1].end
+    if table.has_bare_shards:
+        create = Composed(((sql[:start], 0), (quote_identifier(table.name), None), (sql[end:], end)))
+        _create_in_catalog(context, keyed, name, create)
+        return Result((), "CREATE INDEX")
     statements = {
         home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
         for number, home in enumerate(table.placements)
@@ -67,6 +75,20 @@ def create_index(context: Context, sql: str) -> Result:
         gateway.catalog if keyed is table else gateway.catalog.with_table(keyed),
     )
     return Result((), "CREATE INDEX")
+
+
+def _create_in_catalog(context: Context, table: Table, name: str, create: Composed) -> None:
+    gateway = context.gateway
+    definition, is_local_key = definition_of(gateway, table, create)
+    table = with_catalog_index(table, name, definition, is_local_key=is_local_key)
+    if is_local_key and (key := table.unique_keys[-1]).expressions:
+        gateway.transactions.show()
+        with gateway.asking(about_rows=False) as connection:
+            for shard in range(len(table.placements)):
+                check_local_index(gateway, connection, table, key, shard)
+    elif is_local_key:
+        check_unique(Finder(gateway, context.connections), unique_of(gateway, table, key))
+    gateway.views.publish(gateway.catalog.with_table(table))
 
 
 def _without_kept_key(
@@ -81,7 +103,7 @@ def _without_kept_key(
     if clause is None:
         return sql, table
     unique = next((one for one in lexemes[:4] if one.upper == "UNIQUE"), None)
-    if unique is not None and is_kept_index(table, clause):
+    if unique is not None and is_global_index(table, clause):
         name = object_name(sql, "INDEX")[-1]
         key = key_of_index(gateway, table, free_name(table, name, name), clause)
         check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
@@ -98,12 +120,10 @@ def drop_index(context: Context, sql: str) -> Result:
     """Drop an index on every shard that has it. The caller holds the write lock. Raises errors.Error."""
     gateway, connections, name = context.gateway, context.connections, object_name(sql, "INDEX")
     distributed = with_index(gateway, name)
-    homes = (
-        {}
-        if gateway.is_elsewhere(name)
-        else homes_of_index(gateway.instance, gateway.catalog, gateway.schema_and_name(name))
-    )
-    if not (homes or distributed) or len(dropped_names(sql) or ()) > 1:
+    place = None if gateway.is_elsewhere(name) else gateway.schema_and_name(name)
+    bare = None if place is None else gateway.catalog.table_with_index(*place)
+    homes = {} if place is None or bare else homes_of_index(gateway.instance, gateway.catalog, place)
+    if not (bare or homes or distributed) or len(dropped_names(sql) or ()) > 1:
         duck.execute(connections.gateway, sql)  # Which says what is wrong.
         return Result((), "DROP INDEX")
     statements = {
@@ -111,7 +131,9 @@ def drop_index(context: Context, sql: str) -> Result:
     }
     cascade = "CASCADE" in (lexeme.upper for lexeme in significant(sql)[-2:])
     catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=cascade)
-    if distributed is None:
+    if bare is not None:
+        gateway.views.publish(catalog.with_table(without_catalog_index(catalog.tables[bare.key], name[-1])))
+    elif distributed is None:
         _change(gateway, connections, statements, catalog)
     else:
         if catalog is not gateway.catalog:
@@ -139,9 +161,9 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
                 break
     else:
         return catalog
-    left = tuple(key for key in table.unique_keys if key.name.lower() != name[1].lower())
-    catalog = catalog.with_table(replace(table, unique_keys=left))
-    others = [key.columns for key in left if key.is_plain] + keys_of(gateway.instance, table)
+    table = without_catalog_index(table, name[1])
+    catalog = catalog.with_table(table)
+    others = [key.columns for key in table.unique_keys if key.is_plain] + keys_of(gateway.instance, table)
     unique = {column.lower() for column in columns}
     if any(unique == {column.lower() for column in other} for other in others):
         return catalog
@@ -153,8 +175,7 @@ def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...
     for key in table.unique_keys:
         if key.kind is KeyKind.INDEX and key.name.lower() == name.lower():
             return key.columns if key.is_plain else ()
-    with gateway.asking() as connection:
-        indexes = indexes_of(connection, table)
+    indexes = indexes_of(gateway.instance, table)
     found = [index for index in indexes if index.is_unique and index.name.lower() == name.lower()]
     return indexed_columns(found[0].sql) if found else None
 

@@ -25,7 +25,8 @@ from ...sql.constraints import (
     without_unique_keys,
 )
 from ...types import INTEGER_TYPES, Column
-from .unique_keys import free_name, is_kept, stays_on_shard, with_constraints, with_renamed
+from .local_keys import with_default_names
+from .unique_keys import free_name, is_global, with_constraints, with_renamed
 
 _NUMBERS = INTEGER_TYPES | {"FLOAT", "DOUBLE"}
 
@@ -44,16 +45,16 @@ def with_declared_keys(
     keys: Sequence[Sequence[str]],
     clauses: Iterable[ForeignKeyClause],
 ) -> tuple[Table, str]:
-    """A new table with the keys that duckraft keeps, and its column list without them. Raises errors.Error.
+    """A new table with its global and foreign keys, and its column list without them. Raises errors.Error.
 
     columns_sql, clauses: from `without_keys`. keys: the columns of all its unique constraints.
     """
-    columns_sql, unique = without_unique_keys(columns_sql, partial(is_kept, table))
+    columns_sql, unique = without_unique_keys(columns_sql, partial(is_global, table))
     columns_sql = without_timing(columns_sql)
     names = constraint_names(columns_sql)
     table = with_constraints(gateway, table, unique, names)
     deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
-    own_keys = [key for key in keys if stays_on_shard(table, key) and set(key) not in deferrable]
+    own_keys = [key for key in keys if table.colocates(key) and set(key) not in deferrable]
     return with_keys(gateway, table, own_keys, clauses, names), columns_sql
 
 
@@ -117,7 +118,8 @@ def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str)
         return replace(key, parent_columns=of(key.parent_columns)) if key.parent_key == table.key else key
 
     unique = tuple(with_renamed(key, before, after) for key in table.unique_keys)
-    catalog = catalog.with_table(replace(table, unique_keys=unique, primary_key=of(table.primary_key)))
+    renamed = replace(table, unique_keys=unique, primary_key=of(table.primary_key))
+    catalog = catalog.with_table(with_default_names(renamed))
     return _with_each_key(
         catalog, parent_renamed, lambda key: parent_renamed(replace(key, columns=of(key.columns))), table
     )

@@ -49,7 +49,7 @@ def _columns(gateway: Gateway, table: Table) -> str | None:
     """The parenthesis with the table's columns; None if it has what could not be made again from this alone."""
     with gateway.asking() as connection:
         text, indexes = text_of(connection, table), indexes_of(connection, table)
-    if text is None or indexes:
+    if text is None or indexes or table.indexes:
         return None
     columns = parse_create_table(text.rstrip().rstrip(";")).columns_sql
     return None if draws(columns) or "GENERATED" in columns.upper() else columns

@@ -141,7 +141,7 @@ def _owners(gateway: Gateway, index: Name) -> set[Key]:
         owners.add(distributed.table.key)
     in_schema = (table for table in gateway.catalog.listed_tables() if table.key[0] == schema)
     return owners | {
-        table.key for table in in_schema for key in table.unique_keys if key.name.lower() == name
+        table.key for table in in_schema for key in table.declared_global_keys if key.name.lower() == name
     }
 
 

@@ -2,6 +2,7 @@
 
 DuckDB looks for the entry of a row that goes by what the expression says by then. With another one than the entry was
 made with, a DELETE ended the whole instance, and again whenever the log was read.
+An index of the catalog stores no entries. If it is unique, the rows are checked against the new meaning first.
 Leaves to others: a macro or a type that is gone; its tables take no changes until it is back or the index is dropped.
 """
 
@@ -10,13 +11,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ...catalog.model import Definition, Table
+from ...catalog.model import Definition, KeyKind, Table, UniqueKey
 from ...errors import Error
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...shards.definitions import texts_of_indexed
+from ...shards.definitions import texts_of, texts_of_indexed
 from ...sql.lexer import significant
+from ...storage import duck
+from .catalog_indexes import check_local_index
 from .indexed import around_indexes
 from .shard_changes import change_shards
 
@@ -32,6 +35,9 @@ def indexes_renewed(
     dropping: dict[int, list[Composed]] = {}
     making: dict[int, list[Composed]] = {}
     for table in tables_naming(gateway, definition):
+        if table.has_bare_shards:
+            _check_unique_indexes(gateway, table, definition)
+            continue
         for number, home in enumerate(table.placements):
             before, behind = around_indexes(gateway, table, number)
             dropping.setdefault(home, []).extend(before)
@@ -53,6 +59,28 @@ def indexes_renewed(
             raise
 
 
+def _check_unique_indexes(gateway: Gateway, table: Table, definition: Definition) -> None:
+    """Raise errors.Error if a definition would break a unique index of the catalog."""
+    gateway.transactions.show()
+    with gateway.asking(about_rows=False) as connection:
+        duck.execute(connection, "BEGIN")  # Closing the connection rolls back.
+        duck.execute(connection, definition.sql)
+        for key in _local_indexes(table):
+            try:
+                for shard in range(len(table.placements)):
+                    check_local_index(gateway, connection, table, key, shard)
+            except Error as error:
+                error.hint = (
+                    f'Unique index "{key.name}" uses {definition.name}. Correct the definition or the rows, or drop '
+                    "the index."
+                )
+                raise
+
+
+def _local_indexes(table: Table) -> list[UniqueKey]:
+    return [key for key in table.local_keys if key.kind is KeyKind.INDEX]
+
+
 def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
     """The tables with indexes that name it, or whose generated columns may do so."""
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
@@ -63,6 +91,10 @@ def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
         names |= more  # One macro may call another.
     with gateway.asking() as connection:
         texts = texts_of_indexed(connection)
+        keyed = [table for table in gateway.catalog.ready_tables() if _local_indexes(table)]
+        for key, text in texts_of(connection, keyed).items():
+            indexes = _local_indexes(gateway.catalog.tables[key])
+            texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
     found = {(schema.lower(), table.lower()) for schema, table, text in texts if _identifiers(text) & names}
     return [table for table in gateway.catalog.ready_tables() if table.key in found]
 

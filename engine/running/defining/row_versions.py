@@ -54,6 +54,8 @@ def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bo
     """Whether old row versions of a table can be the cause of an error of DDL on it."""
     if not isinstance(error, IntegrityError):
         return is_about_rows(error)
+    if table.has_bare_shards and error.sqlstate == "23505":
+        return False
     with gateway.asking() as connection:
         return has_deleted_rows(connection, table)
 
@@ -64,7 +66,7 @@ def rewrite(gateway: Gateway, table: Table) -> bool:
         with gateway.asking() as connection:
             if table.key in linked_tables(connection):
                 return False
-            blueprint = blueprint_of(connection, table, for_its_shards=True)
+            blueprint = blueprint_of(connection, table)
         gateway.transactions.note_ddl({table.key})
         for home in table.homes:
             _rewrite_shard(gateway, blueprint, home)
@@ -86,5 +88,7 @@ def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
     with gateway.asking() as connection, gateway.versions.changing([home]):
         settings.settle(connection)
         use_shard(connection, home)
-        for sql in ("BEGIN", *copy, *fill, "COMMIT"):  # After an error, closing the connection rolls back.
+        for sql in ("BEGIN", *copy, *fill):  # After an error, closing the connection rolls back.
             duck.execute(connection, sql)
+        with gateway.transactions.stores[home].key_maps.committing([table.key[1]]):
+            duck.execute(connection, "COMMIT")

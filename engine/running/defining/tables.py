@@ -21,6 +21,7 @@ from ...catalog.definition import Shape, placements_for
 from ...catalog.model import Catalog, GroupedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
 from ...errors import Error, ProgrammingError
+from ...gateway import table_format
 from ...gateway.column_sequences import sparing_shared
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
@@ -49,6 +50,7 @@ from .declaring import copied_columns, with_declared, with_enum_names
 from .distributed_tables import given_up
 from .foreign_keys import check_is_not_parent
 from .kept_keys import with_declared_keys, without_keys, without_keys_to
+from .local_keys import with_bare_shards
 from .replicating import checked_mode
 from .shape import can_place_rows, column_list, shape_of, strategy_of
 
@@ -78,6 +80,9 @@ def create_table(
         if not is_wanted(gateway, create):
             return created(None)
         creation, table = planned(Creation(gateway, connections, create, parameters), declared)
+        if table_format.allows_bare_shards(gateway):
+            table, columns_sql = with_bare_shards(table, creation.create.columns_sql)
+            creation = replace(creation, create=replace(creation.create, columns_sql=columns_sql))
         gateway.shard_files.ensure(table.placements)
         if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
             return _replace_over_groups(creation, over_groups, table)
@@ -109,7 +114,7 @@ def planned(
     declared: Mapping[str, str],
     placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
 ) -> tuple[Creation, Table]:
-    """Validate a CREATE TABLE. Returns it without the keys that shards do not get, and the table for the catalog.
+    """Validate a CREATE TABLE. Returns it without its global and foreign keys, and the table for the catalog.
 
     declared: as `with_declared` takes it. placed: adapts the sharding clause to replication groups.
     """
@@ -155,8 +160,10 @@ def rebuild_table(
         foreign_keys=existing.foreign_keys,
         unique_keys=existing.unique_keys,
     )
+    if existing.has_bare_shards:
+        table, columns_sql = with_bare_shards(table, columns_sql)
     gateway.shard_files.ensure(table.placements)
-    filled = replace(create, query=f"SELECT * FROM {name}")
+    filled = replace(create, columns_sql=columns_sql, query=f"SELECT * FROM {name}")
     _replace(Creation(gateway, connections, filled, None), existing, table)
 
 

@@ -1,45 +1,43 @@
-"""The unique keys that no shard could keep, and that duckraft keeps itself: how they come into the catalog.
+"""Validates new unique keys and adds them to a table of the catalog.
 
-The shards do not have such a constraint, nor an index for it: feeding one makes a load take three times as long. A
-unique index of that kind is an ordinary one there.
+In a legacy table these are only the global keys, and a global unique index is an ordinary one on the shards.
 Promises: a key is taken only if DuckDB would take it for a table in one file, and if it means the same to all sessions.
 Leaves to others: checking rows (`constraints/`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import count
 
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.model import KeyKind, LocalDeclaration, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.composed import at_position, shown_as
+from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
-from ...shards.definitions import default_name
+from ...shards.definitions import default_name, nullable_columns
 from ...sql.constraints import IndexClause, UniqueClause, with_columns
 from ...sql.lexer import significant
 from ...storage import duck
 from ...types import quote_identifier
 from ..dml.volatility import unsteady_call
-
-_SCRATCH = "__duckraft_keyed"
-
-
-def stays_on_shard(table: Table, columns: Iterable[str]) -> bool:
-    """Whether rows that are equal in these columns are on one shard."""
-    shard_key = {name.lower() for name in table.shard_key}
-    return table.is_reference or (bool(shard_key) and shard_key <= {name.lower() for name in columns})
+from .local_keys import local_key, spelled
 
 
 def is_kept(table: Table, clause: UniqueClause) -> bool:
-    """Whether duckraft has to keep a constraint."""
-    return clause.deferrable or not stays_on_shard(table, clause.columns)
+    """Return whether a new constraint belongs in the catalog, and not in the DDL for the shards or groups."""
+    return table.has_bare_shards or is_global(table, clause)
 
 
-def is_kept_index(table: Table, clause: IndexClause) -> bool:
-    """The same for a unique index."""
-    return bool(clause.condition) or not stays_on_shard(table, clause.columns)
+def is_global(table: Table, clause: UniqueClause) -> bool:
+    """Return whether no shard could enforce a constraint alone."""
+    return clause.deferrable or not table.colocates(clause.columns)
+
+
+def is_global_index(table: Table, clause: IndexClause) -> bool:
+    """Return whether no shard could enforce a unique index alone."""
+    return bool(clause.condition) or not table.colocates(clause.columns)
 
 
 def with_constraints(
@@ -48,16 +46,26 @@ def with_constraints(
     """A table with more unique keys. taken: the names of the constraints that DuckDB keeps. Raises errors.Error."""
     for clause in clauses:
         kind = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE
-        listed = ", ".join(map(quote_identifier, clause.columns))
         with at_position(clause.start + 1):
-            _try(gateway, table, f", {kind} ({listed})")
-        columns = _spelled(table, clause.columns)
-        name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
-        key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
+            check_constraint(gateway, table, kind, clause.columns)
+        columns = spelled(table, clause.columns)
+        if is_global(table, clause):
+            name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
+            key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
+        else:
+            required = {one.name.lower() for one in table.columns} - nullable_columns(gateway.instance, table)
+            last = LocalDeclaration(checks_before=len(taken), not_nulls_before=len(required))
+            key = local_key(table, clause, last, required)
         table = replace(table, unique_keys=(*table.unique_keys, key))
         if clause.is_primary:
             table = replace(table, primary_key=columns)
     return table
+
+
+def check_constraint(gateway: Gateway, table: Table, kind: KeyKind, columns: Sequence[str]) -> None:
+    """Raise DuckDB's error if it would refuse such a key."""
+    with empty_copy(gateway, table, f", {kind} ({', '.join(map(quote_identifier, columns))})"):
+        pass
 
 
 def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause) -> UniqueKey:
@@ -65,15 +73,15 @@ def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause)
     for text in (*clause.parts, clause.condition):
         _check_steady(gateway, table, text)
     check_index(gateway, table, clause)
-    columns = _spelled(table, clause.columns)
+    columns = spelled(table, clause.columns)
     return UniqueKey(name, KeyKind.INDEX, columns, () if all(columns) else clause.parts, clause.condition)
 
 
 def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
     """Raise what DuckDB says to an index of these parts, and of the condition as one more."""
     parts = ", ".join([*clause.parts, f"({clause.condition} AND true)"] if clause.condition else clause.parts)
-    with at_position(None):
-        _try(gateway, table, "", f"CREATE INDEX {_SCRATCH}_index ON {_SCRATCH} ({parts})")
+    with at_position(None), empty_copy(gateway, table) as connection:
+        duck.execute(connection, f"CREATE INDEX trial ON {quote_identifier(table.name)} ({parts})")
 
 
 def free_name(table: Table, given: str | None, usual: str, taken: Collection[str] = ()) -> str:
@@ -110,17 +118,13 @@ def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
     )
 
 
-def _try(gateway: Gateway, table: Table, constraint: str, *statements: str) -> None:
-    """Have DuckDB make an empty table with the same columns and a constraint, and run statements about it."""
+@contextmanager
+def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator[duck.Connection]:
+    """Yield a connection with an empty temporary table of the same name and columns, on which DuckDB validates DDL."""
     columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in table.columns)
-    with gateway.asking(about_rows=False) as connection, shown_as(_SCRATCH, table.name):
-        for sql in (f"CREATE TEMP TABLE {_SCRATCH} ({columns}{constraint})", *statements):
-            duck.execute(connection, sql)
-
-
-def _spelled(table: Table, columns: Sequence[str]) -> tuple[str, ...]:
-    known = {column.name.lower(): column.name for column in table.columns}
-    return tuple(known.get(name.lower(), "") for name in columns)
+    with gateway.asking(about_rows=False) as connection:
+        duck.execute(connection, f"CREATE TEMP TABLE {quote_identifier(table.name)} ({columns}{constraint})")
+        yield connection
 
 
 def _check_steady(gateway: Gateway, table: Table, text: str) -> None:

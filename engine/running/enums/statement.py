@@ -147,6 +147,8 @@ def _check_table(change: EnumChange, table: Table) -> None:
     with change.gateway.asking(about_rows=False) as connection:
         texts = {f'index "{one.name}"': one.sql for one in indexes_of(connection, table)}
     texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
+    for index in table.indexes:
+        texts.setdefault(f'index "{index.name}"', index.definition)
     for name, expression in described_columns(change.gateway, table).generated.items():
         texts[f'generated column "{name}" of table "{table.name}"'] = expression
     for what, text in texts.items():

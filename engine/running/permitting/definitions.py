@@ -218,6 +218,7 @@ def _index(checker: Checker, statement: Statement) -> None:
         " WHERE system.main.lower(index_name) = system.main.lower($1)",
         [name[-1]],
     )
+    rows += [table.key for table in checker.context.gateway.catalog.ready_tables() if table.index(name[-1])]
     for schema, table in rows:
         checker.judge.owner(RELATION, (schema, table), must_exist=True)
 

@@ -66,9 +66,9 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
             continue
         if table.foreign_keys or keys_to(gateway.catalog, table):
             raise held_by_key(table, "would be lost")
-        if table.unique_keys:
+        if keys := table.declared_global_keys:
             raise NotSupportedError(
-                f'cannot reshard table "{table.name}": unique key "{table.unique_keys[0].name}" cannot be '
+                f'cannot reshard table "{table.name}": unique key "{keys[0].name}" cannot be '
                 "enforced in the new layout",
                 hint="Drop the unique key first.",
             )

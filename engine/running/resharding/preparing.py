@@ -18,6 +18,7 @@ from ...catalog.resharding import Layout, Stage, Task, Trouble
 from ...errors import Error, NotSupportedError
 from ...groups.steps import HOME
 from ...types import quote_identifier
+from ..defining.local_keys import without_local_keys
 from ..distributed.connections.step_requests import DECISIONS
 from ..distributed.definitions.macros import share_macros
 from ..distributed.names.own_types import written_out
@@ -132,7 +133,7 @@ def _in_group(plan: Plan, number: int) -> Table:
 def _at_home(plan: Plan, number: int) -> Table:
     wanted, there = plan.target.tables[number], plan.shadows[number].table
     return replace(
-        plan.source.tables[number],
+        without_local_keys(plan.source.tables[number]),
         strategy=wanted.strategy,
         placements=wanted.placements,
         is_pinned=wanted.is_pinned,

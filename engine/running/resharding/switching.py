@@ -17,6 +17,7 @@ from ...errors import Error, InternalError
 from ...groups.steps import HOME
 from ...resharding import rules, steps
 from ...types import quote_identifier
+from ..defining.local_keys import without_local_keys
 from ..distributed.connections.sessions import sessions_of
 from ..distributed.connections.step_requests import carry_out
 from ..distributed.definitions.catalog_sync import refresh
@@ -132,7 +133,8 @@ def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> 
             catalog = catalog.without_grouped(one)
         if plan.target.groups:
             moved = replace(
-                table,
+                without_local_keys(table),
+                constraint_names=(blueprint.table if one is None else table).constraint_names,
                 strategy=wanted.strategy,
                 is_pinned=wanted.is_pinned,
                 primary_key=() if plan.target.is_bare else table.primary_key,

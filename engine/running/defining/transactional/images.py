@@ -79,9 +79,7 @@ def is_as_taken(gateway: Gateway, image: Image, table: Table) -> bool:
     if image.copy:
         return False
     with gateway.asking() as connection:
-        return blueprint_of(connection, table, for_its_shards=True).statements("") == _blueprint(
-            image
-        ).statements("")
+        return blueprint_of(connection, table).statements("") == _blueprint(image).statements("")
 
 
 def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
@@ -130,7 +128,7 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
 def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
     """The blueprint of a table, and the tables to which foreign keys of DuckDB's link it. Raises errors.Error."""
     with gateway.asking() as connection:
-        blueprint = blueprint_of(connection, table, for_its_shards=True)
+        blueprint = blueprint_of(connection, table)
         if table.name.lower() in blueprint.parents:
             raise _no_way_back(table, "The table has a self-referencing foreign key that DuckDB enforces.")
         if not blueprint.parents:

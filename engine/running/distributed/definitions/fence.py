@@ -26,7 +26,7 @@ from ...defining.alter import action_of
 from ...defining.definitions import changing_definitions
 from ...defining.foreign_keys import keys_to
 from ...defining.lock_scope import scope_of
-from ...defining.unique_keys import is_kept, is_kept_index
+from ...defining.unique_keys import is_global, is_global_index
 from ..connections.sessions import sessions_of
 from ..names.named_tables import find, named
 from .transactional_ddl import take_part, wait_in_groups
@@ -66,10 +66,10 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
     """Whether it adds a unique key that no group could enforce alone."""
     if statement.kind is not StatementKind.CREATE_INDEX:
         item = item_added(action_of(statement.text))
-        return item is not None and any(is_kept(table, clause) for clause in unique_keys_in(item))
+        return item is not None and any(is_global(table, clause) for clause in unique_keys_in(item))
     lexemes = significant(statement.text)
     clause = index_clause(statement.text, lexemes)
-    return clause is not None and lexemes[1].upper == "UNIQUE" and is_kept_index(table, clause)
+    return clause is not None and lexemes[1].upper == "UNIQUE" and is_global_index(table, clause)
 
 
 @contextmanager

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
+from ....gateway import table_format
 from ....host.cpu import ProcessorRoom
 from ....lazy import dataclass
 from ....resharding.steps import Scope
@@ -33,7 +34,7 @@ from ....storage.value_codec import read_value, write_value
 from ....transactions.locks import Mode
 from ....transactions.transactions import CATALOG
 from ....types import Column, Parameters
-from ...defining.blueprints import Blueprint, blueprint_of
+from ...defining.blueprints import Blueprint, declared_blueprint
 from . import shadows
 from .copies import Copies, Cursor, Piece
 from .keys import can_be_named
@@ -138,7 +139,7 @@ class Site:
             tables = self._tables(names)
             for table in tables:
                 check_has_no_states(connection, table, shard_table(table, 0))
-            return [blueprint_of(connection, table).packed() for table in tables]
+            return [declared_blueprint(connection, table).packed() for table in tables]
 
     def count(
         self, names: Sequence[TableKey], places: Sequence[str]
@@ -172,10 +173,20 @@ class Site:
         with shadows.changing_catalog(gateway):
             self._check_may_make()
             files = (made[0].placements or shadows.placed(gateway.catalog, made, kept)) if made else ()
+            plans = list(map(Blueprint.unpacked, blueprints))
+            for number, table in enumerate(made):
+                # A kept shard stays as it is, and DuckDB's foreign keys need DuckDB's indexes.
+                if (
+                    self._tables(names)[number].has_bare_shards
+                    if kept
+                    else table_format.allows_bare_shards(gateway) and not any(one.parents for one in plans)
+                ):
+                    plans[number] = plans[number].for_bare_shards(table)
+                    made[number] = plans[number].table
             shadow = Shadow(
                 self._task, names, tuple(replace(one, placements=files) for one in made), self._epoch
             )
-            shadows.make(self._context, shadow, list(map(Blueprint.unpacked, blueprints)), is_group=is_group)
+            shadows.make(self._context, shadow, plans, is_group=is_group)
 
     def keep(self, names: tuple[TableKey, ...]) -> None:
         """Take part with tables that are their own shadows: a group that is kept."""
@@ -218,7 +229,7 @@ class Site:
         return tuple(following), list(map(tuple, pieces))
 
     def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
-        """Write what `fill` has given, unless some of it is there already: comparing finds what is missing then."""
+        """Write what `fill` has given, unless a legacy key refuses it. Comparing finds missing and repeated rows."""
         with suppress(IntegrityError):
             self._copies().write(None, [Piece(*piece) for piece in pieces])
 

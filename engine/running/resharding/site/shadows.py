@@ -105,10 +105,11 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
     for table in live:
         catalog = catalog.without_table(table)
     for table in shadow.tables:
-        # Keys that duckraft keeps are in no file, and may have changed since the shadow was made.
+        # Global and foreign keys are in no blueprint, and may have changed since the shadow was made.
         now = before.listed_table(*table.key) or table
-        kept = replace(table, foreign_keys=now.foreign_keys, unique_keys=now.unique_keys)
-        if now.unique_keys != table.unique_keys:
+        keys = (*table.declared_local_keys, *now.declared_global_keys)
+        kept = replace(table, foreign_keys=now.foreign_keys, unique_keys=keys)
+        if now.declared_global_keys != table.declared_global_keys:
             kept = replace(kept, primary_key=now.primary_key)
         catalog = catalog.with_table(replace(kept, layout=resharding.layout))
     return catalog.next_version().with_resharding(replace(resharding, switch=max(switch, resharding.switch)))
