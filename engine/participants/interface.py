@@ -45,6 +45,7 @@ class Scan:
     """A query of one shard. after: restricts it to the rows that the transaction has inserted since.
 
     The condition may end in GROUP BY or LIMIT. A shard may apply these, and aggregates, to several parts of itself.
+    `after` has no effect on a table with a column named rowid.
     """
 
     select: str

@@ -35,6 +35,7 @@ from ..transactions import key_locks
 from ..transactions.key_lookups import find_candidates
 from ..transactions.key_map import KeyMaps
 from ..transactions.locks import Mode
+from ..transactions.mapped_keys import hides_rowid
 from ..transactions.transactions import rows_of
 from ..types import Parameters, Row, quote_identifier
 from .capture import Captures, ShardCapture
@@ -308,7 +309,7 @@ class LocalParticipant:
         ]
 
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
-        written = [shard for shard in self.written(table) if shard in shards]
+        written = [shard for shard in self.written(table) if shard in shards and not hides_rowid(table)]
         last: dict[int, int | None] = dict(
             self.scan(table, {one: Scan(f"{one}, system.main.max(rowid)", after=()) for one in written})
         )
@@ -411,7 +412,11 @@ def _common_equalities(scans: Scans) -> Equalities:
 
 
 def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
-    is_new = "" if scan.after is None else f"rowid > {max(scan.after, default=BEFORE_NEW_ROWS)} AND "
+    is_new = (
+        ""
+        if scan.after is None or hides_rowid(table)
+        else f"rowid > {max(scan.after, default=BEFORE_NEW_ROWS)} AND "
+    )
     return f"SELECT {scan.select} FROM {shard_table(table, shard)} WHERE {is_new}{scan.condition}"
 
 

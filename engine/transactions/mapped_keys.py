@@ -72,9 +72,14 @@ def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
     return MappedKey(columns, tuple(name and known[name].type for name in columns), tuple(parts), condition)
 
 
+def hides_rowid(table: Table) -> bool:
+    """Return whether a table has a column named rowid, so that DuckDB's own cannot be read."""
+    return any(column.name.lower() == "rowid" for column in table.columns)
+
+
 def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
     """Return those of a table, the unique ones first. A table has none if one of its columns hides DuckDB's rowid."""
-    if any(column.name.lower() == "rowid" for column in table.columns):
+    if hides_rowid(table):
         return ()
     indexed = [index.columns for index in table.indexes if all(index.columns)]
     keys: list[UniqueKey | Sequence[str]] = [*table.unique_keys, *indexed]
