@@ -21,7 +21,7 @@ from ..shards.definitions import nullable_columns, text_of
 from ..storage import duck
 from ..storage.arriving import projected
 from ..storage.rows import ROWS_NAME, compact
-from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql
+from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
 from ..transactions.hash_runs import NONE, Words, repeated
 from ..transactions.locks import Mode
 from ..transactions.mapped_keys import mapped_key, words_of
@@ -80,19 +80,18 @@ class LocalBatch:
 
     def _select(self, shard: str) -> str:
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
-        return ", ".join(
-            [f"CAST(coalesce({shard}, 0) AS BIGINT)", *parts, *(key.row_hash for key in self._unique)]
-        )
+        return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 
     def _take(self, hashed: Sequence[pa.RecordBatch]) -> None:
         for batch in hashed:
             self._rows += batch.num_rows
-            if not batch.num_rows or self._rows > MOST_LOCKED_ROWS:
-                continue
-            shards, *columns = map(words_of, batch.columns)
-            order = np.argsort(shards.astype(np.uint16), kind="stable")
-            width, counts = len(self._types), np.bincount(shards.view(np.int64))
-            columns = [combined(columns[:width]), *columns[width:]]
+            numbers, *columns = batch.columns
+            if not batch.num_rows or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
+                continue  # A row without a shard ends the load.
+            shards = np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
+            order, counts = np.argsort(shards, kind="stable"), np.bincount(shards)
+            shard_keys = combined(list(map(part_hashes, self._types, columns)))
+            columns = [shard_keys, *map(words_of, columns[len(self._types) :])]
             for shard, rows in enumerate(np.split(order, counts.cumsum()[:-1])):
                 if len(rows):
                     self._hashes.setdefault(shard, []).append(

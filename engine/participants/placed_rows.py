@@ -9,12 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ..sharding.arrow_keys import hashed_in_arrow
 from ..types import quote_identifier
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ..catalog.model import Table
+
+UNPLACED = "duckraft unplaced"
+"""The name of the extra column if it is a constant, because the group finds the shards faster than SQL could."""
 
 
 def shard_sql(table: Table) -> str:
@@ -25,13 +29,21 @@ def shard_sql(table: Table) -> str:
 
 def placement_sql(table: Table) -> str:
     """The extra column for a group's own table, as an item of a select list."""
+    if hashed_in_arrow(table.strategy) and any(one.type == "UUID" for one in table.strategy.key):
+        return f"CAST(0 AS USMALLINT) AS {quote_identifier(UNPLACED)}"
     return f"CAST({shard_sql(table)} AS USMALLINT) AS {quote_identifier(_column_name(table))}"
 
 
 def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
-    """Whether rows have exactly these columns of a table, followed by their shard numbers in it."""
+    """Whether rows have exactly these columns of a table, followed by their shard numbers in it or UNPLACED."""
     names: list[str] = schema.names
-    return names[:-1] == list(columns) and names[-1] == _column_name(table)
+    if names[:-1] != list(columns):
+        return False
+    return (
+        hashed_in_arrow(table.strategy) is not None
+        if names[-1] == UNPLACED
+        else names[-1] == _column_name(table)
+    )
 
 
 def _column_name(table: Table) -> str:

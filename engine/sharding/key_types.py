@@ -307,7 +307,7 @@ class UuidType(KeyType):
     """UUID, which sorts and hashes as the unsigned integer of 128 bits that it is."""
 
     discrete = True
-    _TEXT = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+    _TEXT = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[0-9a-fA-F]{32}")
 
     def canonical(self, value: Value) -> int:
         if isinstance(value, UUID):

@@ -12,6 +12,8 @@ from . import duck
 if TYPE_CHECKING:
     import pyarrow as pa
 
+_PROJECTED = "__duckraft_projected"
+
 
 @contextmanager
 def arriving(
@@ -45,10 +47,13 @@ def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Ite
 
 
 def projected(connection: duck.Connection, batch: pa.RecordBatch, select: str) -> list[pa.RecordBatch]:
-    """Return a select list over some rows, in any order. This registers nothing. Raises errors.Error."""
+    """Return a select list over some rows, in any order. Raises errors.Error.
+
+    connection: must be no session's, since it keeps a view of the exhausted stream.
+    """
     import pyarrow as pa
 
-    rows = duck.from_arrow(
-        connection, pa.RecordBatchReader.from_batches(batch.schema, [batch]).__arrow_c_stream__()
+    duck.register(connection, _PROJECTED, pa.RecordBatchReader.from_batches(batch.schema, [batch]))
+    return list(
+        duck.arrow_stream(connection, f"SELECT {select} FROM {_PROJECTED}", None, len(batch), is_plain=True)
     )
-    return list(duck.guarded(lambda: rows.project(select).to_arrow_table()).to_batches())

@@ -317,11 +317,18 @@ def unordered(instance: Connection) -> Iterator[None]:
 
 
 def arrow_stream(
-    connection: Connection, sql: str, parameters: Parameters, batch_rows: int, *, plain_texts: bool = False
+    connection: Connection,
+    sql: str,
+    parameters: Parameters,
+    batch_rows: int,
+    *,
+    plain_texts: bool = False,
+    is_plain: bool = False,
 ) -> Generator[pa.RecordBatch, None, None]:
     """The rows of a query as an Arrow stream of batches of about `batch_rows`. Raises errors.Error.
 
     plain_texts: whether texts come with offsets, not as views. DuckDB makes and reads those in half the time.
+    is_plain: the result is known to have neither states nor intervals, which saves binding the query twice.
     """
     import pyarrow as pa
 
@@ -329,7 +336,11 @@ def arrow_stream(
     _export(connection, _PLAIN_TEXTS if plain_texts else _EXACT)
     try:
         # The reader has no name: an error would keep it open by this frame.
-        for batch in _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows):
+        for batch in (
+            _whole(connection)._submit(sql, None, "stream", batch_rows).arrow_reader()
+            if is_plain and parameters is None
+            else _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
+        ):
             yield views.within_reach(batch)
     except _duckdb.Error as error:
         raise translate(error, sql) from None

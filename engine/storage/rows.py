@@ -100,10 +100,12 @@ def _arrow_chunks(batches: Iterable[pa.RecordBatch], whole: bool) -> Iterator[Ro
         yield arrow_rows(gathered)
 
 
-def arrow_rows(batches: Sequence[pa.RecordBatch]) -> Rows:
+def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
     """Some batches of one schema, at least one."""
     size = sum(batch.nbytes for batch in batches)
-    return Rows("arrow", b"".join(stream_pieces(batches, compresses=size >= _COMPRESSED_FROM_BYTES)))
+    return Rows(
+        "arrow", b"".join(stream_pieces(batches, compresses=compresses and size >= _COMPRESSED_FROM_BYTES))
+    )
 
 
 def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False) -> list[Piece]:

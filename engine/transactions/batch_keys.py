@@ -1,7 +1,7 @@
 """The keys of a batch of rows on one shard, as sorted hashes: what the batch locks, and how a memtable finds it.
 
-Rows are locked by their shard key, so its hash has the same value in SQL and in Python. Hashes that collide only make
-a transaction wait, or take a slower path.
+Rows are locked by their shard key, whose hash is therefore defined both for a column and for one value. Hashes that
+collide only make a transaction wait, or take a slower path.
 """
 
 from __future__ import annotations
@@ -10,16 +10,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
+import pyarrow as pa
 
 from ..lazy import dataclass
+from ..sharding.arrow_keys import TYPES, halves
 from ..sharding.key_types import KeyType
-from ..sharding.stable_hash import MASK_64, NULL_HASH
+from ..sharding.stable_hash import MASK_64, NULL_HASH, NULL_STAND_IN
 from .hash_runs import NONE, Words, contains
 from .mapped_keys import MappedKey
 
-_NARROW_INTEGERS = frozenset(
-    {"TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER"}
-)
 _MULTIPLIER = 0x9E37_79B9_7F4A_7C15
 
 
@@ -62,16 +61,15 @@ class BatchKeys:
 
 
 def part_hash_sql(kind: KeyType, column: str) -> str:
-    """Return SQL for the hash of one column of a shard key. The commonest types get 64 bits, the others 32."""
-    if kind.name in _NARROW_INTEGERS:
-        return f"coalesce(CAST({column} AS BIGINT), {NULL_HASH})"
-    if kind.name == "UUID":
-        halves = (
-            f"CAST(CAST({column} AS UHUGEINT) {half} AS UBIGINT)"
-            for half in (">> 64", f"& {MASK_64}::UHUGEINT")
-        )
-        return f"coalesce(system.main.xor({', '.join(halves)}), {NULL_HASH})"
-    return f"CAST({kind.hash_sql(column)} AS UBIGINT)"
+    """Return SQL for what `part_hashes` needs of one column of a shard key."""
+    return column if kind.name in TYPES else f"CAST({kind.hash_sql(column)} AS UBIGINT)"
+
+
+def part_hashes(kind: KeyType, column: pa.Array) -> Words:
+    """Return the hashes of one column of a shard key. The commonest types get 64 bits, the others 32."""
+    low, high = halves(column, kind.name if kind.name in TYPES else "UBIGINT")
+    hashes: Words = low ^ high
+    return hashes
 
 
 def combined(parts: Sequence[Words]) -> Words:
@@ -83,11 +81,11 @@ def combined(parts: Sequence[Words]) -> Words:
 
 
 def _part_hash(kind: KeyType, canonical: Any) -> int:
+    if kind.name not in TYPES:
+        return NULL_HASH if canonical is None else kind.hash(canonical)
     if canonical is None:
-        return NULL_HASH
-    if kind.name in _NARROW_INTEGERS:
-        return int(canonical)
-    return int(canonical >> 64 ^ canonical) if kind.name == "UUID" else kind.hash(canonical)
+        return NULL_STAND_IN
+    return int(canonical >> 64 ^ canonical if kind.name == "UUID" else canonical)
 
 
 def _intersect(one: Words, other: Words) -> bool:

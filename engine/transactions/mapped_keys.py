@@ -95,7 +95,7 @@ def hashed_rows(
     """
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
     batches: list[pa.RecordBatch] = []
-    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
+    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS, is_plain=True):
         batches += [batch] if batch.num_rows else []
         if len(batches) * _BATCH_ROWS >= _CHUNK_ROWS:
             yield _chunk(batches)

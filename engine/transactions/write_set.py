@@ -91,7 +91,7 @@ class Batches:
     def operations(self) -> Iterator[Operation]:
         """Yield as few statements as possible that insert the rows."""
         for (sql, _), group in groupby(self.inserts, key=lambda one: (one[0], one[1].schema)):
-            yield Operation(sql, rows=arrow_rows([rows for _, rows in group]))
+            yield Operation(sql, rows=arrow_rows([rows for _, rows in group], compresses=False))
 
 
 class WriteSet:

@@ -22,6 +22,7 @@ from ...gateway.columns import drawing_defaults, insertable_columns
 from ...gateway.composed import Composed, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...lazy import regex
 from ...participants.interface import combined
 from ...participants.lookup import participant_of
 from ...participants.statements import run_whole
@@ -34,6 +35,7 @@ from ...sql.fingerprint import number_parameters
 from ...sql.insert import InsertParts, parse_conflict, parse_insert
 from ...sql.parameters import check_parameters
 from ...sql.sequences import draws
+from ...storage.rows import HANDED_IN
 from ...types import Column, Parameters, quote_identifier
 from ..reading.memory import room_for
 from .conflict import (
@@ -58,6 +60,10 @@ from .write_target import WriteTarget
 
 if TYPE_CHECKING:
     from ...participants.batches import LocalBatch
+
+_LISTED_COLUMNS = regex(
+    rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{HANDED_IN}"\)?"""
+)
 
 
 def run_insert(
@@ -110,6 +116,11 @@ def _insert(
     connection = connections.gateway
     connections.transactions.show_own(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
+    # A producer repeats one text. Unless stars take its columns from elsewhere, one check of it is enough.
+    checked, is_repeatable = gateway.shared(_CheckedLoads), is_batch and _has_fixed_columns(parts)
+    if is_repeatable and (job := checked.get(table, sql)) is not None:
+        with at_position(None):
+            return load_all(gateway, connections, replace(job, parameters=parameters), locked)
     with staging(connection, table, columns, parts) as target:
         if not parts.is_values:
             # DuckDB checks names, types and the number of columns before a row moves.
@@ -152,8 +163,29 @@ def _insert(
                 gateway, connections, _job(gateway, table, parts, given, query, parameters), locked
             )
     with at_position(None):
-        query = cast_query(given, columns, parts)
-        return load_all(gateway, connections, _job(gateway, table, parts, given, query, parameters), locked)
+        job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
+        if is_repeatable:
+            checked.put(sql, job)
+        return load_all(gateway, connections, replace(job, parameters=parameters), locked)
+
+
+def _has_fixed_columns(parts: InsertParts) -> bool:
+    """Return whether a plain INSERT takes rows that were handed in, through a select list without stars."""
+    return not (parts.resolves or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
+
+
+class _CheckedLoads:
+    """For each table, the last such INSERT that DuckDB has accepted."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
+
+    def get(self, table: Table, sql: str) -> Load | None:
+        text, job = self._jobs.get(table.key, ("", None))
+        return job if text == sql and job is not None and job.table is table else None
+
+    def put(self, sql: str, job: Load) -> None:
+        self._jobs[job.table.key] = sql, job
 
 
 def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:

@@ -23,8 +23,9 @@ from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
 from ...monitoring.recorder import CHANGE, Work, work
 from ...participants.interface import Loader, Participant
-from ...participants.placed_rows import are_placed
+from ...participants.placed_rows import UNPLACED, are_placed
 from ...sharding import SpreadStrategy
+from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
 from ...sql.parameters import parameters_in
 from ...storage import duck, interruption
 from ...storage.arriving import arriving
@@ -32,7 +33,7 @@ from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ..reading.memory import limit_bytes
 from .duplicate_keys import repeated_rows
-from .job import Load, Loaded, no_shard
+from .job import SHARD, Load, Loaded, no_shard
 from .scatter import Piece, deal, scatter
 from .staged_load import load_staged, must_be_staged
 
@@ -217,15 +218,30 @@ def _numbered(
         for batch in uploaded:
             interruption.check()
             if batch.num_rows:
-                yield batch
+                yield _placed(job, batch.drop_columns(UNPLACED)) if UNPLACED in batch.schema.names else batch
         return
-    sql = job.numbered_query(placement)
+    if hashed_in_arrow(job.table.strategy) is None:
+        sql = job.numbered_query(placement)
+    else:
+        sql = job.query if placement is None else f"SELECT *, {placement} FROM ({job.query}\n)"
+    is_plain = job.is_batch and all(
+        one.type != "INTERVAL" for one in job.table.columns
+    )  # Its query casts all.
     parameters = parameters_in(sql, job.parameters)
     batches = duck.arrow_stream(
-        connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True
+        connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
     )
     with connections.snapshots.one_moment() if job.reads_tables else nullcontext(), closing(batches):
-        yield from coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes)
+        for batch in coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes):
+            yield _placed(job, batch)
+
+
+def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
+    """Append the shard numbers to some rows, unless their query has computed them."""
+    if (strategy := hashed_in_arrow(job.table.strategy)) is None:
+        return batch
+    columns = [batch.column(job.columns.index(name)) for name in job.table.shard_key]
+    return batch.append_column(SHARD, shard_numbers(strategy, columns))
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

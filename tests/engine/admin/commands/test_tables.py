@@ -107,14 +107,14 @@ def test_values_that_only_look_alike_are_no_duplicates(session):
         "CREATE TABLE pairs (id INT, a VARCHAR COLLATE NOCASE, b VARCHAR, UNIQUE (a, b)) SHARD BY HASH (id)"
     )
     session.execute("INSERT INTO pairs VALUES (1, 'x, y', 'z'), (2, 'x', 'y, z'), (3, 'X', 'y, z')")
-    assert [row[4] for row in rows(session, "CHECK TABLE pairs")] == ["ok"]
+    assert [row[4] for row in rows(session, "CHECK TABLE pairs")] == ["ok"] * 2
 
 
 def test_it_follows_the_search_path(session):
     session.execute("CREATE SCHEMA shop")
     session.execute('CREATE TABLE shop."a b" ("the id" INT PRIMARY KEY) REFERENCE')
     session.execute("SET search_path = 'shop'")
-    assert rows(session, 'CHECK TABLE "a b"') == [("shop", "a b", "a b_pkey", "PRIMARY KEY", "ok", 0, None)]
+    assert rows(session, 'CHECK TABLE "a b"')[0] == ("shop", "a b", "a b_pkey", "PRIMARY KEY", "ok", 0, None)
 
 
 def test_it_takes_only_tables(session):
@@ -132,7 +132,7 @@ def test_it_needs_select_on_both_ends_of_a_foreign_key(shop):
     with shop.session(Client(user="bob", protocol="postgres")) as bob:
         assert error_of(bob, "CHECK TABLE orders").sqlstate == "42501"
         session.execute("GRANT SELECT ON users TO bob")
-        assert [row[4] for row in rows(bob, "CHECK TABLE users")] == ["ok"] * 4
+        assert [row[4] for row in rows(bob, "CHECK TABLE users")] == ["ok"] * 5
 
 
 @pytest.mark.internals
@@ -150,4 +150,4 @@ def test_it_covers_the_keys_that_duckdb_enforces(session):
 def test_a_temporary_table_does_not_take_the_place_of_the_table(session):
     session.execute("CREATE TABLE kept (id INT PRIMARY KEY) SHARD BY HASH (id)")
     session.execute("CREATE TEMP TABLE kept AS SELECT 1 AS id FROM range(2)")
-    assert [row[4] for row in rows(session, "CHECK TABLE memory.main.kept")] == ["ok"]
+    assert [row[4] for row in rows(session, "CHECK TABLE memory.main.kept")] == ["ok"] * 2
