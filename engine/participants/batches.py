@@ -21,6 +21,7 @@ from ..shards.definitions import nullable_columns, text_of
 from ..storage import duck
 from ..storage.arriving import projected
 from ..storage.rows import ROWS_NAME, compact
+from ..transactions import writer
 from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
 from ..transactions.hash_runs import NONE, Words, repeated
 from ..transactions.locks import Mode
@@ -145,7 +146,7 @@ class LocalBatch:
         table, transaction = self._table, self._transactions.open()
         if self._is_upsert or not self._keys or transaction.writers or transaction.write_sets:
             return False
-        if not self._are_valid(pieces):
+        if any(rows.nbytes >= writer.LARGE_BYTES for _, rows in pieces) or not self._are_valid(pieces):
             return False
         if not all(self._are_new(shard) for shard, _ in pieces):
             return False

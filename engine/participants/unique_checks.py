@@ -16,6 +16,7 @@ from ..errors import Error, IntegrityError, Violated
 from ..gateway.columns import described_columns
 from ..shards.definitions import constraints_of, unique_indexes
 from ..shards.names import table_on
+from ..sql.reader import Reader
 from ..storage import duck, settings
 from ..transactions import key_map
 from ..transactions.mapped_keys import MappedKey, mapped_key
@@ -143,7 +144,7 @@ def _evaluating(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
 
 def duplicate_error(table: Table, key: UniqueKey, value: Sequence[str]) -> IntegrityError:
     """Return the error for a duplicate, with DuckDB's message and PostgreSQL's detail."""
-    names = [column or part for column, part in zip(key.columns, key.parts, strict=True)]
+    names = [column or _in_one_parenthesis(part) for column, part in zip(key.columns, key.parts, strict=True)]
     listed = ", ".join(f"{name}: {text}" for name, text in zip(names, value, strict=True))
     kind = "primary key" if key.kind is KeyKind.PRIMARY else "unique"
     return IntegrityError(
@@ -152,6 +153,12 @@ def duplicate_error(table: Table, key: UniqueKey, value: Sequence[str]) -> Integ
         detail=duplicate_detail(names, value),
         violated=Violated(table.schema, table.name, key.name),
     )
+
+
+def _in_one_parenthesis(expression: str) -> str:
+    while (reader := Reader(expression)).symbol(1) == "(" and reader.closing(1) == reader.end - 2:
+        expression = expression[1:-1].strip()
+    return expression
 
 
 def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:

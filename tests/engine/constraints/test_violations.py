@@ -38,7 +38,7 @@ def database(database_with) -> Database:
         ("UPDATE t SET b = 9", "23514", "t_b_check", None),
         ("UPDATE t SET b = 1", "23514", "t_check", None),
         ("INSERT INTO t VALUES (2, 'y', 2, 1), (3, 'y', 3, 1)", "23505", "t_name_key", None),
-        ("INSERT INTO t VALUES (7, 'y', 2, 1), (7, 'z', 3, 1)", "23505", None, None),
+        ("INSERT INTO t VALUES (7, 'y', 2, 1), (7, 'z', 3, 1)", "23505", "first", None),
     ],
 )
 def test_the_constraint_is_told(

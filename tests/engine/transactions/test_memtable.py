@@ -325,7 +325,7 @@ def test_a_flush_that_fails_loses_nothing(
         raise OperationalError("no room", sqlstate="53200")
 
     with monkeypatch.context() as patched:
-        patched.setattr(WriteSet, "run", no_room)
+        patched.setattr(WriteSet, "batched", no_room)
         with pytest.raises(Error, match=r"could not make committed rows visible on .*: no room") as raised:
             session.execute("SELECT count(*) FROM t")
         assert raised.value.sqlstate == "53200"

@@ -17,6 +17,7 @@ from duckraft.engine.gateway.connections import preparing
 from duckraft.engine.storage import duck, operations
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import prepared, store, writer
+from duckraft.engine.transactions.keyed_writes import KeyedWrites
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
 from tests.engine.backup.stream import following
@@ -83,10 +84,16 @@ def check_all_have(members: Members, expected: list[Any]) -> None:
 
 @pytest.mark.quick
 def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(preparing, "apply", lambda *_: pytest.fail("executed again"))
+    apply = KeyedWrites.apply
+
+    def only_the_head(self, operation, *rest):
+        assert '"prepared"' in operation.sql, "executed again"
+        apply(self, operation, *rest)
+
     with database.session() as session:
         for sql in LOAD:
             session.execute(sql)
+        monkeypatch.setattr(KeyedWrites, "apply", only_the_head)
         loaded = wal_bytes(database)
         session.execute(PREPARE)
     assert run(database, TOTALS) == EMPTY

@@ -19,6 +19,7 @@ def database():
 def cache_of(database, *statements):
     for sql in statements:
         database.session().execute(sql)
+    database.gateway.transactions.show()
     cache = database.gateway.transactions.stores[0].memtable.cache
     cache.limit_bytes = 64 << 20
     return cache, describe(database.gateway, database.catalog.table("main", "t")).layout
