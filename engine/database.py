@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from .catalog.model import Table, UniqueKey
+from .compaction.service import Compactor
 from .errors import InterfaceError, OperationalError, ProgrammingError
 from .forking import stays_here
 from .gateway.gateway import Gateway
@@ -69,6 +70,7 @@ class Database:
         self._subscriber: SubscriptionService | None = None
         gateway.open_subscriptions = self._subscription_service
         self._jobs: Jobs | None = None
+        gateway.transactions.on_changed = gateway.shared(Compactor).wake
         gateway.catalogs.on_options = self._wake_jobs
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
@@ -175,8 +177,8 @@ class Database:
             self.gateway.shared(Runners).wake()
 
     def close_tasks(self) -> None:
-        """End the threads of resharding, subscriptions and jobs, which the next primary starts again."""
-        for service in (self._subscriber, self._jobs):
+        """End the threads of resharding, subscriptions, jobs and compaction, before the database is closed."""
+        for service in (self._subscriber, self._jobs, self.gateway.shared(Compactor)):
             if service is not None:
                 service.close()
         self.gateway.close_tasks()
@@ -311,6 +313,8 @@ class Database:
                 for session in self._sessions:
                     session.close()
                 self.gateway.close_archiver()
+                # No key map is used any more, and a database that is only opened briefly is never compacted.
+                duck.enable_vacuum(self.gateway.instance_in_any_state)
                 self.gateway.close()
 
     @property

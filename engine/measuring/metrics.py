@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..alerts.rules import Level
+from ..compaction.service import Compactor
 from ..monitoring.metric import Metric, MetricKind, Readings, alone
 from ..services.sessions import session_state
 from ..transactions.transaction import State
@@ -243,6 +244,25 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         MetricKind.COUNTER,
         "Batches of committed point writes given to DuckDB.",
         lambda gateway: alone(sum(one.flushes for one in _memtables(gateway))),
+    ),
+    Metric(
+        "duckraft_compaction_rounds_total",
+        MetricKind.COUNTER,
+        "Compactions of a shard: `done`, `yielded` (to a long transaction, a backup or resharding), or `failed`.",
+        lambda gateway: [((one,), count) for one, count in gateway.shared(Compactor).rounds.items()],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_compaction_rows_total",
+        MetricKind.COUNTER,
+        "Live rows that compaction has rewritten.",
+        lambda gateway: alone(gateway.shared(Compactor).moved_rows),
+    ),
+    Metric(
+        "duckraft_compaction_seconds_total",
+        MetricKind.COUNTER,
+        "Time spent in steps of compaction, including their checkpoints.",
+        lambda gateway: alone(gateway.shared(Compactor).busy_s),
     ),
     Metric(
         "duckraft_result_cache_queries_total",

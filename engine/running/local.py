@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from ..errors import ProgrammingError
+from collections.abc import Collection
+
+from ..compaction.service import Compactor
+from ..errors import Notice, ProgrammingError
 from ..gateway.composed import Composed, execute
 from ..gateway.home import HOME
 from ..results.result import Result, columns_of
@@ -104,6 +107,12 @@ def is_full_checkpoint(sql: str) -> bool:
     return False
 
 
+def is_full_vacuum(sql: str) -> bool:
+    """Return whether a statement is a VACUUM that names no table."""
+    words = [lexeme.upper for lexeme in significant(sql)] if "vacuum" in sql.lower() else []
+    return words[:1] == ["VACUUM"] and _VERBS.issuperset(words)
+
+
 def checkpoint(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
     lexemes = significant(statement.text)
@@ -117,11 +126,27 @@ def checkpoint(context: Context, statement: Statement, parameters: Parameters) -
     found = name_at(lexemes, at)
     table = context.gateway.find_table(found[0]) if found is not None else None
     if table is None:
-        return gateway_statement(context, statement, parameters)
+        result = gateway_statement(context, statement, parameters)
+        if is_full_vacuum(statement.text):
+            _compact(context, context.gateway.catalog.tables.keys())
+        return result
     with context.gateway.write_lock:
         for number in table.homes:
             duck.execute(context.connections.shard(number), statement.text, parameters)
+    if verb == "VACUUM":
+        _compact(context, {table.key})
     return Result((), verb)
+
+
+def _compact(context: Context, tables: Collection[tuple[str, str]]) -> None:
+    if context.connections.transactions.has_looked:
+        reasons = ["The session's own transaction has already read or written."]
+    else:
+        reasons = context.gateway.shared(Compactor).vacuum(tables)
+    for reason in reasons:
+        context.notices.append(
+            Notice("VACUUM has skipped some rows", "01000", detail=reason, severity="WARNING")
+        )
 
 
 def called(context: Context, sql: str) -> Result | None:

@@ -55,7 +55,10 @@ Files are to stay as they are between checkpoints, and every node that runs a st
 same of it.
 """
 STORAGE_VERSION = "v2.0.0"
-"""What new files are written for, so that every DuckDB that was tested reads what another one has written."""
+"""What files are written for, so that every DuckDB that was tested reads what another one has written.
+
+In earlier versions, a checkpoint that frees a row group renumbers all later rows.
+"""
 
 FIRST_NEW_ROW = 36028797018960000
 """From here on DuckDB numbers the rows that the running transaction has added, until it commits: also those that were
@@ -105,6 +108,8 @@ _AT_FIRST = (
     # So would one that it writes when the program ends without closing the database.
     "PRAGMA disable_checkpoint_on_shutdown",
     "SET GLOBAL checkpoint_on_detach = 'ENABLED'",
+    # DuckDB's vacuum renumbers rows, which the key maps refer to. `compaction` takes its place.
+    "SET GLOBAL max_vacuum_tasks = 0",
     # Each thread of a load would keep five row groups for each shard before it compresses them.
     "SET GLOBAL write_buffer_row_group_count = 1",
     # A table's name means a table, never a variable of the code that runs the statement.
@@ -164,6 +169,12 @@ def try_close(instance: Connection) -> bool:
     except _duckdb.ResourceInUseException:
         return False
     return True
+
+
+def enable_vacuum(instance: Connection) -> None:
+    """Let the checkpoints of an instance that is about to close renumber rows. This never raises."""
+    with suppress(errors.Error), cursor(instance) as connection:
+        execute(connection, "RESET GLOBAL max_vacuum_tasks")
 
 
 def write_when_closed(instance: Connection) -> None:

@@ -53,7 +53,7 @@ def create(connection: duck.Connection, number: int, path: Path | None, database
         _remove(path)
         _remove(_wal_of(path))
     target = ":memory:" if path is None else str(path)
-    duck.execute(connection, f"ATTACH {quote_string(target)} AS {alias(number)}{_options(path, is_new=True)}")
+    duck.execute(connection, f"ATTACH {quote_string(target)} AS {alias(number)}{_options(path)}")
     schema = f"{alias(number)}.duckraft"
     duck.execute(connection, f"CREATE SCHEMA {schema}")
     identity = f"{quote_string(database_id)} AS database_id, CAST({number} AS INTEGER) AS shard"
@@ -81,12 +81,11 @@ def _write(connection: duck.Connection, number: int) -> None:
             return
 
 
-def _options(path: Path | None, *, is_new: bool = False) -> str:
-    """How a shard's file is attached: its log is ours, DuckDB writes none. One that is there keeps its version."""
+def _options(path: Path | None) -> str:
+    """How a shard's file is attached: its log is ours, DuckDB writes none. An older format is upgraded."""
     if path is None:
         return ""
-    version = f", STORAGE_VERSION '{duck.STORAGE_VERSION}'" if is_new else ""
-    return f" (RECOVERY_MODE 'no_wal_writes'{version})"
+    return f" (RECOVERY_MODE 'no_wal_writes', STORAGE_VERSION '{duck.STORAGE_VERSION}')"
 
 
 def last_applied(connection: duck.Connection, number: int) -> int:

@@ -78,6 +78,8 @@ class ShardStore:
         self.number = number
         self.log = log
         self.commits = 0
+        self.checkpoints = 0
+        self.on_changed: Callable[[], None] = lambda: None
         self.mutex = mutex
         self.failure: Error | None = None
         self.uncommitted: set[str] = set()
@@ -122,6 +124,7 @@ class ShardStore:
 
     def _note_applied(self, sequence: int) -> None:
         self.applied = sequence
+        self.on_changed()
 
     def look(self, connection: duck.Connection) -> None:
         """Begin the snapshot of an open DuckDB transaction on this shard, and on the reference shard."""
@@ -191,17 +194,25 @@ class ShardStore:
         except Error as error:
             self.supervisor.report(error)
         else:
-            self.applied = sequence
+            self._note_applied(sequence)
             self.commits += 1
 
-    def checkpoint(self, *, is_urgent: bool = False) -> bool:
+    def checkpoint(
+        self, *, is_urgent: bool = False, before_writing: Callable[[], None] = lambda: None
+    ) -> bool:
         """Bring what was applied into the shard's file, and take from the log what is not needed any more.
 
         Whether it was done: DuckDB cannot while a reader still sees rows that were changed since. Raises errors.Error;
         what was committed is in the log all the same. is_urgent: a backup that is copying the file has to begin anew.
+        before_writing: is called once DuckDB takes no more commits on the shard.
         """
         with self.mutex:
-            return self._checkpoint(is_urgent=is_urgent)
+            return self._checkpoint(is_urgent=is_urgent, before_writing=before_writing)
+
+    @property
+    def is_being_copied(self) -> bool:
+        """Whether a backup or another node is copying the shard's file, which postpones checkpoints."""
+        return bool(self._copies or self._backups)
 
     @contextmanager
     def backing_up(self, position: Callable[[], int]) -> Iterator[int | None]:
@@ -230,7 +241,13 @@ class ShardStore:
             with self.mutex:
                 self._copies -= 1
 
-    def _checkpoint(self, *, is_urgent: bool = False, is_exclusive: bool = False) -> bool:
+    def _checkpoint(
+        self,
+        *,
+        is_urgent: bool = False,
+        is_exclusive: bool = False,
+        before_writing: Callable[[], None] = lambda: None,
+    ) -> bool:
         self.check()
         if self._copies or (self._backups and not is_urgent) or self.pinned.blocks_checkpoint:
             return False
@@ -253,6 +270,7 @@ class ShardStore:
                     self.memtable.pinned(),
                     nullcontext() if is_exclusive else self.mutex.admitting_write_sets(),
                 ):
+                    before_writing()
                     try:
                         duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
                     finally:
@@ -267,6 +285,8 @@ class ShardStore:
             connection.close()
         crashpoints.reach("checkpoint-written")
         self._failed_checkpoints = 0
+        self.checkpoints += 1
+        self.on_changed()
         if self.log is not None:
             self._postpone_checkpoint(0, self.log.last_sequence)
             self.log.checkpointed(applied)

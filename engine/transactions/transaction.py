@@ -84,6 +84,8 @@ class Transaction:
     generation: int = 0
     """That of the supervisor when it began. It cannot commit in another."""
     redefined: set[tuple[str, str]] | None = None
+    pinned_shards: frozenset[int] = frozenset()
+    """The shards that compaction must leave alone while it is open (`rowid_pins.py`)."""
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id

@@ -30,6 +30,7 @@ from .ids import TransactionIds
 from .locks import Mode, Resource, rows_on
 from .lull import Lulls
 from .prepared import PreparedTransactions
+from .rowid_pins import RowidPins
 from .snapshots import Snapshots
 from .staged_writes import StagedWrites
 from .supervisor import Supervisor, outcome_unknown
@@ -111,6 +112,9 @@ class Transactions:
         """How often `note_ddl` was called."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
+        self.pins = RowidPins(self.active)
+        self.on_changed: Callable[[int], None] = lambda _: None
+        """Is called with the number of a shard after a commit in DuckDB or a checkpoint."""
         self.staged = StagedWrites(time.monotonic, self.memory)
         self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
         self.outcomes = {"committed": 0, "rolled back": 0}
@@ -165,6 +169,7 @@ class Transactions:
             self.catalog,
             self.scratch,
         )
+        store.on_changed = lambda: self.on_changed(number)
         self.stores[number] = store
         return store
 
@@ -296,6 +301,11 @@ class Transactions:
         """Raise OperationalError (25006) in a standby, unless the transaction is its source's."""
         if self.is_standby() and transaction.session != STANDBY:
             raise takes_no_changes()
+
+    def admit_writer(self, transaction: Transaction, number: int) -> None:
+        """Let a transaction begin to write a shard in DuckDB, which may wait for compaction. Raises errors.Error."""
+        self.check_takes_changes(transaction)
+        self.pins.pin(transaction, (number,))
 
     def lock(
         self,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Hashable, Iterable, Mapping
+from contextlib import AbstractContextManager
 from typing import cast
 
 from .snapshots import Locked
@@ -60,6 +61,10 @@ class Watches:
     def covers(self, table: tuple[str, str]) -> bool:
         """Whether the writes of a table are being copied."""
         return any(table in watch.tables for watch in self.all)
+
+    def unchanged(self) -> AbstractContextManager[object]:
+        """Keep watches from beginning or ending during a short block."""
+        return self._lock
 
     def begin(self, tables: Mapping[tuple[str, str], int]) -> Watch:
         """One more."""

@@ -12,6 +12,7 @@ import click
 from . import (
     archive,
     groups,
+    keys,
     memtable,
     prepared,
     raft,
@@ -77,6 +78,12 @@ _add(
     "The memtable and the row cache, with interleaved lookups, commits, flushes and failures.",
     memtable.Simulation,
     memtable.Bug,
+)
+_add(
+    "keys",
+    "Key maps and compaction in the real engine, with checkpoints and transactions at each isolation level.",
+    keys.Simulation,
+    keys.Bug,
 )
 _add(
     "prepared",

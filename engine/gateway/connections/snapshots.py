@@ -165,6 +165,7 @@ class SessionSnapshots:
 
     def on_shard(self, number: int) -> duck.Connection:
         """The connection on which a query that needs only this shard sees what the transaction may see."""
+        self._admit((number,))
         self.start_statement((number,))
         transaction = self._explicit
         invariant(
@@ -198,6 +199,7 @@ class SessionSnapshots:
         if connection is not None and any(writer.connection is connection for writer in writers.values()):
             run()  # A writer's snapshot has all that it reads.
             return
+        self._admit(numbers)
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not writers:
             # Nobody has committed for a while: it costs less to look again if somebody does than to take a snapshot.
@@ -225,12 +227,14 @@ class SessionSnapshots:
         if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             return
+        self._admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers):
             self._begin_reading(reader, numbers)
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""
+        self._admit(self._shared.stores)
         with self._shared.gate.snapshot():
             duck.execute(connection, "BEGIN")
             if self._shared.stores:
@@ -247,6 +251,7 @@ class SessionSnapshots:
         if self._held or self._reading is not None or (current is not None and current.has_written):
             yield
             return
+        self._admit(self._shared.stores)
         with self._shared.gate.snapshot():
             self._begin_reading(self._connections.gateway, list(self._shared.stores))
         try:
@@ -281,6 +286,7 @@ class SessionSnapshots:
         if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             return {number: self._connections.shard(number) for number in numbers}
+        self._admit({*numbers, *beside})
         made = {number: self._connections.new_shard(number) for number in numbers}
 
         def begin() -> None:
@@ -378,9 +384,11 @@ class SessionSnapshots:
         writer.base = self._commits_of(writer)
 
     def release(self, verb: str) -> None:
-        """End the snapshots of a transaction that has ended."""
+        """End the snapshots of a transaction that has ended, or is being prepared and has staged its writes."""
         self._behind.clear()
         self._end_held(verb)
+        if (transaction := self._current()) is not None:
+            transaction.pinned_shards = frozenset()
 
     def _end_held(self, verb: str) -> None:
         held, self._held = self._held, []
@@ -399,6 +407,11 @@ class SessionSnapshots:
             self.end_reading()  # A BEGIN that was interrupted may have begun one all the same.
             raise
 
+    def _admit(self, numbers: Collection[int]) -> None:
+        """Wait while compaction drains the readers of one of these shards, unless the session may be among them."""
+        if not self._held and self._reading is None and self.along is None:
+            self._shared.pins.admit_scan(numbers)
+
     def _commits_of(self, writer: ShardWriter) -> tuple[int, int, int]:
         """Count the changes so far of all that a writer sees: its shard, the reference tables and the definitions."""
         shared = self._shared
@@ -412,6 +425,9 @@ class SessionSnapshots:
         """Take the snapshots of a transaction that reads everything as of one moment, unless it has them."""
         if self._held or transaction.snapshot is not None:
             return
+        if transaction.isolation is Isolation.REPEATABLE_READ and not transaction.read_only:
+            self._shared.pins.pin(transaction, list(self._shared.stores))
+        self._admit(self._shared.stores)
         self.layout = self._shared.layout()
         if transaction.redefined is None:
             transaction.redefined = set()

@@ -504,7 +504,7 @@ class SessionTransactions:
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
         writer = transaction.writers.get(number)
         if writer is None:
-            self.shared.check_takes_changes(transaction)
+            self.shared.admit_writer(transaction, number)
             store = self.shared.stores[number]
             store.check()
             connection = self._connections.shard(number)

@@ -28,7 +28,7 @@ from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..forwarding.destination import DEFINITIONS
 from ..holding import refusal
-from ..local import is_full_checkpoint
+from ..local import is_full_checkpoint, is_full_vacuum
 from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
@@ -69,27 +69,27 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
         and (result := _run_ddl(context, statement, parameters, run_here)) is not None
     ):
         return result
-    if is_full_checkpoint(statement.text):
+    if (is_vacuum := is_full_vacuum(statement.text)) or is_full_checkpoint(statement.text):
         result = run_here(statement, parameters)
-        _checkpoint_groups(context)
+        _maintain_groups(context, "VACUUM" if is_vacuum else "CHECKPOINT")
         return result
     return _read(context, statement, parameters, run_here)
 
 
-def _checkpoint_groups(context: Context) -> None:
-    """Checkpoint the primary of each group. No commit depends on it, so an unreachable group is only a warning."""
+def _maintain_groups(context: Context, verb: str) -> None:
+    """Run CHECKPOINT or VACUUM on each group's primary. No commit depends on it, so an unreachable one is skipped."""
     sessions = sessions_of(context)
 
-    def checkpoint(group: str) -> None:
+    def maintain(group: str) -> None:
         try:
-            sessions.execute(group, "CHECKPOINT", is_harmless=True).close()
+            sessions.execute(group, verb, is_harmless=True).close()
         except Error as error:
             if not is_loss(error) or group in sessions.begun:
                 raise
-            message = f'skipped the checkpoint of replication group "{group}", which is unreachable'
+            message = f'skipped the {verb.lower()} of replication group "{group}", which is unreachable'
             context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
 
-    at_once(checkpoint, groups_of(context))
+    at_once(maintain, groups_of(context))
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:

@@ -1,0 +1,66 @@
+"""Keeps compaction away from the shards that an open DuckDB transaction may write.
+
+DuckDB does not notice that a row which one transaction updates is deleted and appended again by another: both commit,
+and the update is lost. So a transaction pins a shard before it takes a snapshot on which it may write. Pins are not
+locks of the lock table, so compaction never causes a deadlock error, a lock timeout or a skipped row.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+
+from ..errors import invariant
+from ..storage import interruption
+from .transaction import Transaction
+
+_POLL_S = 0.02
+
+
+class RowidPins:
+    """The pins of one database. It is safe for threads. active: the open transactions, whose pins end with them."""
+
+    def __init__(self, active: Mapping[str, Transaction]) -> None:
+        self.refused: int | None = None
+        """The shard on which new pins have to wait."""
+        self._pauses_scans = False
+        self._active = active
+        self._changed = threading.Condition(threading.Lock())
+
+    def pin(self, transaction: Transaction, numbers: Collection[int]) -> None:
+        """Pin shards, after the step of compaction that has begun on one. Raises errors.Error for a cancel."""
+        with self._changed:
+            while self.refused in numbers and self.refused not in transaction.pinned_shards:
+                interruption.check()
+                self._changed.wait(_POLL_S)
+            transaction.pinned_shards = transaction.pinned_shards.union(numbers)
+
+    def admit_scan(self, numbers: Collection[int]) -> None:
+        """Return when a query may take a snapshot of these shards. Raises errors.Error for a cancel."""
+        if self._pauses_scans:
+            with self._changed:
+                while self._pauses_scans and self.refused in numbers:
+                    interruption.check()
+                    self._changed.wait(_POLL_S)
+
+    def pause_scans(self) -> None:
+        """Have new queries of the shard wait too, until `refusing` ends. This is needed only to free space."""
+        self._pauses_scans = True
+
+    def is_pinned(self, number: int) -> bool:
+        """Return whether any transaction has pinned a shard."""
+        return any(number in one.pinned_shards for one in list(self._active.values()))
+
+    @contextmanager
+    def refusing(self, number: int) -> Iterator[None]:
+        """Have new pins of a shard wait. An earlier pin may be waiting for them, so the block needs a timeout."""
+        with self._changed:
+            invariant(self.refused is None, "one shard is compacted at a time")
+            self.refused = number
+        try:
+            yield
+        finally:
+            with self._changed:
+                self.refused, self._pauses_scans = None, False
+                self._changed.notify_all()

@@ -1,0 +1,258 @@
+"""The real key maps and compaction on one shard, with the statements of three sessions interleaved by a seed.
+
+Sessions also take turns whenever compaction waits, and before and after it has moved rows in its open transaction.
+There is one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
+
+What must hold (anything else raises Violation):
+- an insert fails exactly if its key exists;
+- reads by key, by index and by a scan give the rows that the session has written.
+"""
+
+from __future__ import annotations
+
+import random
+import tempfile
+from collections import Counter
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from unittest.mock import patch
+
+from duckraft.engine.compaction import steps
+from duckraft.engine.compaction.policy import EAGER
+from duckraft.engine.compaction.rounds import Round, ShardHistory
+from duckraft.engine.compaction.service import Compactor
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, QueryCanceledError
+from duckraft.engine.session import Session
+from duckraft.engine.transactions import key_map
+
+from .events import Violation
+
+STEPS, TENANTS, IDS = 100, 3, 8
+_LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
+_WOULD_WAIT = ("57014", "55P03")
+
+
+class Bug(Enum):
+    """What is done wrong."""
+
+    STALE_MAP = auto()
+    """A map still covers the rowids that a checkpoint has freed."""
+    DUCKDB_VACUUMS = auto()
+    COMPACTS_UNDER_WRITER = auto()
+    KEEPS_STAGED_WRITES = auto()
+    FLUSHES_DURING_MOVE = auto()
+
+
+@dataclass
+class Client:
+    """committed, rows: the values of its tenant by id, outside and inside its transaction."""
+
+    session: Session
+    tenant: int
+    state: str = "idle"
+    committed: dict[int, int] = field(default_factory=dict)
+    rows: dict[int, int] = field(default_factory=dict)
+
+
+def _cancel(*_):
+    raise QueryCanceledError("the statement would wait")
+
+
+class Simulation:
+    """One run, determined by its seed."""
+
+    def __init__(self, seed, bug=None, trace=lambda _: None):
+        self.counts = Counter()
+        self._random, self._bug, self._trace = random.Random(seed), bug, trace
+        self._round = iter(())
+
+    def run(self):
+        with tempfile.TemporaryDirectory() as folder, Database.open(folder, shards=1, threads=1) as database:
+            database.gateway.shared(Compactor).close()
+            self._set_up(database)
+            with self._patched():
+                actions = (self._statement, self._move, self._step_of_round, self._checkpoint)
+                for action in self._random.choices(actions, (12, 2, 1, 2), k=STEPS):
+                    with suppress(steps.ShardBusyError):
+                        action()
+            for client in self._clients:
+                while client.state != "idle":
+                    self._end(client)
+            for client in self._clients:
+                self._expect(client, "true", client.rows)
+
+    def _set_up(self, database):
+        self._clients = [Client(database.session(), tenant) for tenant in range(TENANTS)]
+        execute = self._clients[0].session.execute
+        execute("CREATE TABLE t (tenant INT, id INT, v INT, PRIMARY KEY (tenant, id)) SHARD BY HASH (tenant)")
+        execute("CREATE INDEX by_id ON t (id)")
+        self._shared = database.gateway.transactions
+        self._store = self._shared.stores[0]
+        self._steps = steps.ShardSteps(self._shared, self._store)
+        for client in self._clients:
+            client.session.execute("SET lock_timeout = '1ms'")
+        if self._bug is Bug.DUCKDB_VACUUMS:
+            database.gateway.instance.execute("RESET max_vacuum_tasks")
+
+    @contextmanager
+    def _patched(self):
+        shared, store, begin_move = self._shared, self._store, steps._begin_move
+
+        def interleaved(connection, table, step):
+            self._others()
+            count = begin_move(connection, table, step)
+            self._others()
+            return count
+
+        planted = {
+            Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda: None)],
+            Bug.COMPACTS_UNDER_WRITER: [(shared.pins, "is_pinned", lambda _: False)],
+            Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
+            Bug.FLUSHES_DURING_MOVE: [(store.memtable, "pinned", nullcontext)],
+        }
+        waits = (shared.pins._changed, store.memtable._unpinned, store.mutex._admission)
+        with ExitStack() as stack:
+            for replaced in (
+                (key_map, "SMALL_ROWS", 1),
+                (steps, "_begin_move", interleaved),
+                *((one, "wait", _cancel) for one in waits),
+                *planted.get(self._bug, ()),
+            ):
+                stack.enter_context(patch.object(*replaced))
+            yield
+
+    # Compaction
+
+    def _move(self):
+        with self._store.key_maps.connect() as connection:
+            rowids = [rowid for (rowid,) in connection.execute("SELECT rowid FROM t").fetchall()]
+        first, last = sorted(self._random.choices(rowids or [0], k=2))
+        self._trace(f"compaction begins to move rowids {first} to {last}")
+        try:
+            self.counts["moved rows"] += self._steps.move(
+                "duckraft_s0.t", [range(first, last + 1)], self._wait
+            )
+        except Error as error:
+            if self._bug is None:  # A planted bug has to be found by the damage that it does.
+                raise Violation(f"compaction failed: {error.message}") from None
+        self._trace("compaction has ended")
+
+    def _step_of_round(self):
+        self._trace("a round goes on")
+        if self._bug is not None:
+            return
+        if next(self._round, None) is None:
+            round_ = Round(self._store, self._steps, EAGER, ShardHistory())
+            self._round = round_.compact(round_.wasteful_tables(lambda _: True), self._wait)
+        else:
+            self.counts["steps of rounds"] += 1
+
+    def _checkpoint(self):
+        self._trace("checkpoint")
+        self.counts["checkpoints"] += self._store.checkpoint()
+
+    def _wait(self, is_ready):
+        for _ in range(6):
+            if is_ready():
+                return True
+            self._others()
+        self._trace("compaction yields")
+        self.counts["yields"] += 1
+        return False
+
+    def _others(self):
+        for _ in range(self._random.randrange(4)):
+            self.counts["statements during compaction"] += self._statement()
+
+    # Sessions
+
+    def _statement(self):
+        """Has a session run a statement, and returns whether it did so without waiting."""
+        client = self._random.choice(self._clients)
+        actions = (self._insert, self._update, self._delete, self._read, self._begin, self._end)
+        (action,) = self._random.choices(
+            actions, (4, 5, 2, 3, *((2, 0) if client.state == "idle" else (0, 7)))
+        )
+        try:
+            (self._end if client.state == "prepared" else action)(client)
+        except Error as error:
+            self._trace(f"  {error.sqlstate}")
+            is_stale = error.sqlstate == "40001" and (client.state == "REPEATABLE READ" or self._bug)
+            if error.sqlstate not in _WOULD_WAIT and not is_stale:
+                raise Violation(f"a statement failed: {error.message}") from None
+            self._roll_back(client)
+            return False
+        if client.state == "idle":
+            client.committed = dict(client.rows)
+        self.counts["statements"] += 1
+        return True
+
+    def _execute(self, client, sql):
+        self._trace(f"session {client.tenant}: {sql}")
+        return client.session.execute(sql).fetchall()
+
+    def _begin(self, client):
+        client.state = self._random.choice(_LEVELS)
+        self._execute(client, f"BEGIN ISOLATION LEVEL {client.state}")
+
+    def _end(self, client):
+        if client.state == "prepared":
+            if self._shared.pins.refused is None:  # It cannot be canceled at every point.
+                self._execute(client, f"COMMIT PREPARED '{client.tenant}'")
+                client.state = "idle"
+        elif self._random.random() < 0.4:
+            self._execute(client, f"PREPARE TRANSACTION '{client.tenant}'")
+            client.state = "prepared"
+        else:
+            self._execute(client, "COMMIT")
+            client.state = "idle"
+
+    def _roll_back(self, client):
+        if client.session.transaction is not None:
+            self._execute(client, "ROLLBACK")
+        client.state, client.rows = "idle", dict(client.committed)
+
+    def _insert(self, client):
+        ids = self._random.sample(range(IDS), self._random.choice((1, 2)))
+        source = self._random.choice(("VALUES {}", "VALUES {} RETURNING v + 1", "FROM (VALUES {})"))
+        listed = ", ".join(f"({client.tenant}, {one}, 0)" for one in ids)
+        exists = not client.rows.keys().isdisjoint(ids)
+        try:
+            self._execute(client, f"INSERT INTO t {source.format(listed)}")
+        except Error as error:
+            if error.sqlstate != "23505" or not exists:
+                raise
+            self.counts["refused duplicates"] += 1
+            self._roll_back(client)
+            return
+        if exists:
+            raise Violation(f"a duplicate was inserted: {listed}")
+        client.rows |= dict.fromkeys(ids, 0)
+
+    def _some_rows(self, client):
+        """Returns a condition, for a point statement or for DuckDB, and the ids that it selects."""
+        bound = self._random.randrange(IDS)
+        if self._random.random() < 0.5:
+            return f"id = {bound}", client.rows.keys() & {bound}
+        return f"id + 0 >= {bound}", {one for one in client.rows if one >= bound}
+
+    def _update(self, client):
+        condition, ids = self._some_rows(client)
+        self._execute(client, f"UPDATE t SET v = v + 1 WHERE tenant = {client.tenant} AND {condition}")
+        client.rows |= {one: client.rows[one] + 1 for one in ids}
+
+    def _delete(self, client):
+        condition, ids = self._some_rows(client)
+        self._execute(client, f"DELETE FROM t WHERE tenant = {client.tenant} AND {condition}")
+        client.rows = {one: value for one, value in client.rows.items() if one not in ids}
+
+    def _read(self, client):
+        self._expect(client, *self._some_rows(client))
+
+    def _expect(self, client, condition, ids):
+        tenant = self._random.choice(("tenant", "tenant + 0"))
+        found = self._execute(client, f"SELECT id, v FROM t WHERE {tenant} = {client.tenant} AND {condition}")
+        if sorted(found) != (wanted := sorted((one, client.rows[one]) for one in ids)):
+            raise Violation(f"tenant {client.tenant} has {sorted(found)} where {condition}, not {wanted}")
