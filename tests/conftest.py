@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -73,3 +74,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def rewrite(request: pytest.FixtureRequest) -> bool:
     """Whether golden scripts are to be written anew."""
     return bool(request.config.getoption("--rewrite"))
+
+
+@pytest.fixture
+def legacy() -> Iterator[None]:
+    """Give the tables that a test creates in this process DuckDB's keys and indexes, as earlier releases did."""
+    from tests.engine.legacy_tables import legacy_tables
+
+    with legacy_tables():
+        yield

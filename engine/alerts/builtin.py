@@ -131,6 +131,14 @@ OF_ALL: tuple[AlertRule, ...] = (
         "available memory is low",
     ),
     AlertRule(
+        "legacy_indexes",
+        "(SELECT 100 * memory_usage_bytes // try(parse_formatted_bytes(current_setting('memory_limit')))"
+        " FROM duckdb_memory() WHERE tag = 'ART_INDEX') > 25",
+        1 * _MIN,
+        Level.WARNING,
+        "indexes of tables from earlier versions take {value}% of memory_limit; run REWRITE",
+    ),
+    AlertRule(
         "errors",
         "(SELECT 100 * sum(errors) / sum(calls) FROM duckraft.all_statements_window WHERE \"window\" = 'minute'"
         " HAVING sum(calls) >= 100) > 20",

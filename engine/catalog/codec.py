@@ -38,7 +38,7 @@ from .model import (
     TableState,
     UniqueKey,
 )
-from .resharding import Resharding
+from .resharding import Layout, Resharding
 from .standby import Source
 from .subscriptions import Subscription
 from .table_options import TableOptions
@@ -188,6 +188,8 @@ def _from_json(kind: Any, value: Any) -> Any:
         return table_from_json(value)
     if isinstance(kind, UnionType):  # An optional field.
         return None if value is None else _from_json(get_args(kind)[0], value)
+    if kind is Layout and isinstance(value, dict):
+        value = {"is_rewrite": False, **value}  # Earlier releases neither write nor read it.
     if is_dataclass(kind) and isinstance(kind, type) and isinstance(value, dict):
         return kind(**{name: _from_json(inner, value.get(name)) for name, inner in _kinds_in(kind).items()})
     if get_origin(kind) is tuple:

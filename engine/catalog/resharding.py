@@ -54,12 +54,14 @@ class Layout:
 
     groups: for each part of the strategy, the group that has it; none in the home database. group_shards: into how
     many shards a group cuts its rows; 0 for as many as now. is_bare: the tables get their columns and rows only.
+    is_rewrite: all shards are copied, even if no row moves.
     """
 
     tables: tuple[Table, ...] = ()
     groups: tuple[str, ...] = ()
     group_shards: int = 0
     is_bare: bool = False
+    is_rewrite: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -192,7 +192,7 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if relies_on_bare_shards(catalog):
+    if _relies_on_bare_shards(catalog):
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
@@ -216,12 +216,12 @@ def _format_of(catalog: Catalog) -> int:
     return FORMAT_WITH_PREPARED if catalog.prepares else FORMAT
 
 
-def relies_on_bare_shards(catalog: Catalog) -> bool:
+def _relies_on_bare_shards(catalog: Catalog) -> bool:
     """Return whether a table has local keys or indexes in the catalog, or will after a switch or a rollback."""
     shadows = (table for shadow in catalog.resharding.shadows for table in shadow.tables)
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
     return any(table.indexes or table.local_keys for table in (*catalog.tables.values(), *shadows)) or any(
-        relies_on_bare_shards(level.before) for level in levels
+        _relies_on_bare_shards(level.before) for level in levels
     )
 
 

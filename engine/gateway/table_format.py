@@ -1,10 +1,46 @@
-"""Decides whether new tables get bare shards, or DuckDB's keys and indexes as in earlier releases."""
+"""Decides whether new tables get bare shards, or DuckDB's keys and indexes as in earlier releases.
+
+A node of an earlier release can neither read catalog format 15 nor enforce its keys. So a cluster, and each replication
+group, creates legacy tables until all its nodes have reported that format.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+
+from ..catalog.store import FORMAT_WITH_BARE_SHARDS
+from ..errors import OperationalError
 from .gateway import Gateway
+
+
+class NodeFormats:
+    """The newest catalog format that each other node of a database can read."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self.reported: Callable[[], Mapping[str, int | None]] = dict
+        """Returns the formats by node name, with None for a node that this process has never heard from."""
+
+
+def outdated_nodes(gateway: Gateway) -> list[str]:
+    """Return the nodes that may not support bare shards."""
+    formats = gateway.shared(NodeFormats).reported()
+    # Such a table proves that all nodes were upgraded, including those that are down now.
+    if None in formats.values() and any(table.has_bare_shards for table in gateway.catalog.tables.values()):
+        formats = {node: known for node, known in formats.items() if known is not None}
+    return sorted(node for node, known in formats.items() if (known or 0) < FORMAT_WITH_BARE_SHARDS)
 
 
 def allows_bare_shards(gateway: Gateway) -> bool:
     """Return whether every node with a copy of this database can enforce keys without DuckDB's indexes."""
-    return gateway is not None
+    return not outdated_nodes(gateway)
+
+
+def check_upgraded(gateway: Gateway) -> None:
+    """Raise OperationalError (55000) unless legacy tables can be rewritten."""
+    if nodes := outdated_nodes(gateway):
+        raise OperationalError(
+            "cannot rewrite tables until all nodes are upgraded",
+            sqlstate="55000",
+            detail=f"These nodes run an earlier version or have not reported theirs: {', '.join(nodes)}.",
+            hint="Upgrade and start these nodes, or remove them from the cluster.",
+        )

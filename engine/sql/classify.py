@@ -112,7 +112,7 @@ _ARCHIVE_SETTINGS = frozenset(
 )
 
 _BEGIN_OF_TASKS = {
-    **dict.fromkeys(("SPLIT", "REBALANCE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
+    **dict.fromkeys(("SPLIT", "REBALANCE", "REWRITE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
     **dict.fromkeys(("PAUSE", "RESUME", "CANCEL"), "TASK"),
     "MERGE": "SHARDS",
     "MOVE": "SHARD",

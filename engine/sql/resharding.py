@@ -29,6 +29,7 @@ class Verb(StrEnum):
     MERGE = "MERGE SHARDS"
     MOVE = "MOVE SHARD"
     REBALANCE = "REBALANCE"
+    REWRITE = "REWRITE"
     PAUSE = "PAUSE TASK"
     RESUME = "RESUME TASK"
     CANCEL = "CANCEL TASK"
@@ -99,7 +100,7 @@ class _Parser(ClauseParser):
             self.fields["numbers"] = (self.number(),)
         elif verb is Verb.ALTER:
             verb = self.alteration()
-        elif verb is not Verb.REBALANCE:
+        elif verb not in (Verb.REBALANCE, Verb.REWRITE):
             self.of_shards(verb)
         elif self.current.text not in ("", ";") and self.current.upper not in ("CHECK", "NOWAIT"):
             self.fields["table"] = self.qualified_name()

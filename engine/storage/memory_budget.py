@@ -210,8 +210,8 @@ class MemoryBudget:
                 "memory_limit",
                 sqlstate=OUT_OF_MEMORY,
                 detail=f"Indexes take {_shown(index_bytes)} of memory, and the limit is {_shown(limit)}.",
-                hint="Increase memory_limit, or drop an index or key. The table can still be read, truncated "
-                "and dropped.",
+                hint="Run REWRITE, after which the table's keys and indexes need not fit in memory. The table can "
+                "still be read, truncated and dropped.",
             )
 
     def expire(self) -> None:
@@ -302,7 +302,9 @@ class MemoryBudget:
         base = _base(limit, usage := self._measure(age_s))
         wanted, self._index_room_bytes = None if base == limit else base, base - limit
         if wanted is not None:
-            self._warn(limit, f"indexes take {_shown(usage.index_bytes)}, and cannot be evicted")
+            self._warn(
+                limit, f"indexes take {_shown(usage.index_bytes)}, and cannot be evicted; see HELP REWRITE"
+            )
         if wanted == self._raised_bytes:
             return True
         try:

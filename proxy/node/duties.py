@@ -12,8 +12,10 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 
+from duckraft.engine.catalog.store import NEWEST_FORMAT
 from duckraft.engine.coordination.configuration import ClusterConfiguration
 from duckraft.engine.coordination.membership import Member, MemberState
+from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.sql.durations import milliseconds
 from duckraft.engine.storage import duck
@@ -79,6 +81,7 @@ class Duties:
         self.vacancy = Vacancy(replica, self.state, self.reports, self.detector)
         self.freshness = Freshness(links, replica, self.state, self.detector)
         self.office = Office(links, replica, self.state, self.reports, self.detector)
+        replica.gateway.shared(NodeFormats).reported = self._catalog_formats
         self._replicas_keep_up = True
         self._looking: Repeating | None = None
         self._repeating: list[Repeating] = []
@@ -120,6 +123,12 @@ class Duties:
     def coordinator(self) -> int | None:
         """The node that leads the coordination store, if one does."""
         return self._coordination.leader()
+
+    def _catalog_formats(self) -> dict[str, int | None]:
+        names = {member.number: member.name for member in self.state.members}
+        numbers = {*names, *self._replica.journal.driver.status().membership.members}
+        formats = self.reports.catalog_formats(numbers - {self._links.me.number})
+        return {names.get(number, str(number)): known for number, known in formats.items()}
 
     def _look_round(self) -> None:
         self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
@@ -191,6 +200,7 @@ class Duties:
             has_leader=status.leader is not None,
             operations_version=VERSION_WITH_DIRECTIVES,
             protocol_version=PROTOCOL_VERSION,
+            catalog_format=NEWEST_FORMAT,
             is_serving=self.office.is_serving,
             delay_s=round(self.detector.delay_s, 3),
         )

@@ -1,6 +1,6 @@
 """What the nodes of a cluster tell each other of themselves, a few times a second, so that any of them can tell it.
 
-Promises: what `heard` gives is as old as `heard_s` says; nothing here waits for another node.
+Promises: what `heard` gives is as old as `heard_s` says; only `catalog_formats` waits for another node.
 Leaves to others: what follows from it (`cluster.py`, `office.py`, `events.py`).
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
@@ -24,6 +25,7 @@ INTERVAL_S, IDLE_INTERVAL_S = 0.2, 0.5
 """Reports are the only heartbeats between two nodes while their Raft logs are quiescent."""
 PROTOCOL_VERSION = 2
 """What a node understands beyond the first release. 2: Quiesce."""
+_FIRST_REPORT_S = 3.0
 _HISTORY_S = 600.0
 _BEHIND_S, _HANGS_S = 2.0, 10.0
 """Loads wait for a replica that is so far behind; one that is farther behind hangs, and holds nobody up."""
@@ -47,7 +49,7 @@ class Report:
     have come (`high_water.py`). has_leader: whether it hears a leader of the log, or is it; older versions do not say.
     operations_version: the newest version of WAL operations that it can replay. protocol_version: its
     `PROTOCOL_VERSION`. delay_s: the longest that its threads have lately had to wait for a processor. is_serving: as
-    `Office.is_serving`.
+    `Office.is_serving`. catalog_format: the newest that it can read; 0 from versions that do not report it.
     """
 
     name: str
@@ -70,6 +72,7 @@ class Report:
     protocol_version: int = 1
     delay_s: float = 0.0
     is_serving: bool = True
+    catalog_format: int = 0
 
 
 _FIELDS = tuple(one.name for one in fields(Report))
@@ -101,6 +104,8 @@ class Reports:
         """When the primary had reached which position, as far as was heard."""
         self._term = 0
         """Of the latest primary that was heard."""
+        self._awaited: set[int] = set()
+        self._arrival = threading.Condition()
         links.on_message(CHANNEL, self._receive)
 
     def exchange(self, others: set[int]) -> Report:
@@ -124,6 +129,19 @@ class Reports:
         return all(
             number in heard and heard[number].report.operations_version >= version for number in numbers
         )
+
+    def catalog_formats(self, numbers: set[int]) -> dict[int, int | None]:
+        """Return the format that each of these nodes has last reported, or None if it has never reported.
+
+        This waits briefly, and only once for each node, since a new group gets its first table at once.
+        """
+        with self._arrival:
+            self._arrival.wait_for(
+                lambda: all(one in self._heard for one in numbers - self._awaited), _FIRST_REPORT_S
+            )
+            self._awaited |= numbers
+        heard = self.heard()
+        return {one: heard[one].report.catalog_format if one in heard else None for one in numbers}
 
     def lag_s(self, applied: int) -> float | None:
         """For how long the primary has had what a replica lacks that shows the log up to here; None if unknown."""
@@ -152,7 +170,9 @@ class Reports:
 
     def _note(self, number: int, report: Report, ahead_s: float = 0.0) -> None:
         now_s = time.monotonic()
-        self._heard[number] = Heard(report, now_s, ahead_s)
+        with self._arrival:
+            self._heard[number] = Heard(report, now_s, ahead_s)
+            self._arrival.notify_all()
         if not report.is_primary or report.term < self._term:
             return  # One that was the primary says so until it hears of the next.
         self._term = report.term

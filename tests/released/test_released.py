@@ -8,11 +8,13 @@ triggers.tar.xz    of commit ae007986: format 10, with a trigger, a key over sha
 logs.tar.xz        per-shard logs after crashes: see `tests/engine/transactions/test_wal_migration.py`
 prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in `home`, and a commit over two groups
                    that `east` has decided and that is still prepared in the WAL of `west`
+indexes.tar.xz     of commit 4ef8a8df, crashed: DuckDB's keys and indexes, and upserts that only the WAL has
 """
 
 from __future__ import annotations
 
 import json
+import shutil
 import tarfile
 from decimal import Decimal
 from pathlib import Path
@@ -23,6 +25,7 @@ import duckraft
 from duckraft.engine.catalog.store import (
     FORMAT,
     FORMAT_WITH_ARCHIVE,
+    FORMAT_WITH_BARE_SHARDS,
     FORMAT_WITH_GROUPS,
     FORMAT_WITH_KEYS,
     FORMAT_WITH_PREPARED,
@@ -165,3 +168,21 @@ def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp
         assert error_of(session, "ALTER TABLE local ADD n INTEGER").sqlstate == "55P03"
         session.execute("COMMIT PREPARED 'load'")
         assert rows(session, "SELECT s, count(*) FROM local GROUP BY s") == [("xy", 1000)]
+
+
+def test_upserts_are_replayed_on_duckdbs_indexes_and_survive_a_rewrite(tmp_path: Path) -> None:
+    unpack("indexes", tmp_path)
+    for statement, expected in [("SELECT 1", FORMAT), ("REWRITE", FORMAT_WITH_BARE_SHARDS)]:
+        with Database.open(tmp_path / "indexes") as database, database.session() as session:
+            session.execute(statement)
+            crashed = shutil.copytree(tmp_path / "indexes", tmp_path / str(expected))
+        assert format_of(crashed) == expected
+        with Database.open(crashed) as database, database.session() as session:
+            assert rows(session, "SELECT count(*), sum(n) FROM item") == [(15, 20)]
+            assert rows(session, "FROM kind ORDER BY id") == [(1, "uno"), (2, "two")]
+            assert rows(session, "SELECT index_name FROM duckdb_indexes() ORDER BY 1") == [
+                ("by_n",),
+                ("by_name",),
+            ]
+            assert error_of(session, "INSERT INTO item VALUES (3, 0)").violated.constraint == "item_id"
+            assert error_of(session, "INSERT INTO kind VALUES (3, 'UNO')").sqlstate == "23505"

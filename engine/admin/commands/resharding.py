@@ -103,6 +103,11 @@ COMMANDS = (
         "Spread tables evenly over the undrained groups, except tables placed with `ON`.",
         "REBALANCE CHECK",
     ),
+    _moving(
+        f"REWRITE [table] {_HOW}",
+        "Rewrite tables of earlier versions, so that their keys and indexes need not fit in memory.",
+        "REWRITE CHECK",
+    ),
     _steering("WAIT FOR", "Wait until a task has switched to the new layout."),
     _steering("PAUSE", "Pause a task's copying."),
     _steering("RESUME", "Resume a paused task."),

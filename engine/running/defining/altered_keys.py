@@ -39,7 +39,7 @@ from ...sql.words import Words
 from ...types import quote_identifier
 from ..context import Context
 from .added_unique import item_added
-from .catalog_indexes import check_local_index, uses_column, without_catalog_index
+from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
@@ -47,7 +47,7 @@ from .indexes import drop_unique_index
 from .kept_keys import check_types, with_keys
 from .local_keys import with_name
 from .shard_changes import Writers
-from .unique_keys import check_constraint, free_name, is_kept, with_constraints, without_key
+from .unique_keys import check_constraint, free_name, is_global, is_kept, with_constraints, without_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,16 +107,16 @@ class AlteredKeys:
             taken = [one.name for one in constraints_of(connection, table)]
             if self.unique:
                 _check_stored(self.unique, defaults_and_generated(connection, defining_table(table))[1])
-            changed = with_constraints(gateway, table, self.unique, taken)
+            changed = table
+            for clause in self.unique:
+                if table.indexes and not clause.is_primary and not is_global(table, clause):
+                    changed = with_index_for(gateway, changed, clause)
+                else:
+                    changed = with_constraints(gateway, changed, [clause], taken)
             changed = with_keys(gateway, changed, keys_of(connection, table), self.foreign, taken)
             for key in changed.unique_keys:
-                if self._retypes(key.columns) and key.kind is not KeyKind.INDEX:
-                    check_constraint(gateway, changed, key.kind, key.columns)
-                if self.retyped and writers and key.declaration and key.kind is KeyKind.INDEX:
-                    # The index may depend on the column through a generated one.
-                    for shard, home in enumerate(table.placements):
-                        check_local_index(gateway, writers[home].connection, changed, key, shard)
-                elif key not in table.unique_keys or self.retyped in columns_in(table, key):
+                is_affected = key not in table.unique_keys or self.retyped in columns_in(table, key)
+                if not self._check_retyped(gateway, changed, key, writers) and is_affected:
                     check_unique(finder, unique_of(gateway, changed, key, connection))
         for foreign in changed.foreign_keys:
             parent = (
@@ -129,6 +129,19 @@ class AlteredKeys:
             if self._retypes(foreign.parent_columns):
                 _check_foreign(finder, child, foreign, changed)
         return changed
+
+    def _check_retyped(self, gateway: Gateway, table: Table, key: UniqueKey, writers: Writers | None) -> bool:
+        """Raise errors.Error if a local key does not allow the new type. Returns whether its rows were checked too."""
+        if not (self.retyped and writers and key.declaration):
+            return False
+        if key.kind is not KeyKind.INDEX:
+            check_constraint(gateway, table, key.kind, key.columns)
+            return False
+        for shard, home in enumerate(
+            table.placements
+        ):  # Any index may use the column through a generated one.
+            check_local_index(gateway, writers[home].connection, table, key, shard)
+        return True
 
     def _retypes(self, columns: Sequence[str]) -> bool:
         return any(name.lower() == self.retyped for name in columns)

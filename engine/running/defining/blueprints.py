@@ -11,9 +11,12 @@ from typing import TYPE_CHECKING, Any
 from ...catalog.codec import table_from_json, table_to_json
 from ...catalog.model import KeyKind
 from ...errors import InternalError
+from ...gateway.gateway import Gateway
+from ...gateway.names import full_type_names
 from ...lazy import dataclass
 from ...shards.declarations import declared_constraints, declared_text, local_constraints
 from ...shards.definitions import comments_of, indexes_of, text_of
+from ...shards.names import schema_on, table_on
 from ...shards.shapes import shape_on
 from ...sql.collations import collations_in
 from ...sql.constraints import behind_name, is_of_table, items_of, unique_keys_in
@@ -29,6 +32,8 @@ if TYPE_CHECKING:
     from ...catalog.definition import Shape
     from ...catalog.model import Table
     from ...storage import duck
+
+_ASIDE = "__duckraft_rewritten"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,15 +66,28 @@ class Blueprint:
             made.append(f"COMMENT ON {about} IS {quote_string(text)}")
         return made
 
+    def rewriting(self, gateway: Gateway, home: int) -> list[str]:
+        """Return the statements that replace the table on a shard with one of this blueprint, and keep its rows."""
+        table, generated = self.table, {name.lower() for name in self.generated}
+        live, aside = (table_on(home, table.schema, name) for name in (table.name, _ASIDE))
+        names = ", ".join(
+            quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
+        )
+        create, *rest = (
+            full_type_names(gateway, sql) for sql in self.statements(schema_on(home, table.schema))
+        )
+        copy = [f"CREATE TABLE {aside} AS SELECT {names} FROM {live}", f"DROP TABLE {live}", create]
+        return [*copy, f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
+
     def bare(self) -> Blueprint:
         """That of a table which a query of all its rows would make."""
         table = replace(self.table, primary_key=(), constraint_names=(), replication="")
         columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
         return Blueprint(table, columns_sql, (), (), (), (), ())
 
-    def for_bare_shards(self, table: Table) -> Blueprint:
-        """Return a declared blueprint for a new table, with the local keys and the indexes moved into that."""
-        table, columns_sql = with_bare_shards(table, self.columns_sql)
+    def for_bare_shards(self) -> Blueprint:
+        """Return this declared blueprint with the local keys and the indexes moved from its statements to its table."""
+        table, columns_sql = with_bare_shards(self.table, self.columns_sql)
         for name, is_unique, definition, comment in self.indexes:
             table = with_catalog_index(table, name, definition, comment, is_local_key=is_unique)
         return replace(self, table=table, columns_sql=columns_sql, indexes=(), unique_keys=())

@@ -9,12 +9,13 @@ from dataclasses import replace
 
 from ...catalog.model import KeyKind, LocalDeclaration, Table, TableIndex, UniqueKey
 from ...constraints.kept import unique_of
-from ...errors import InternalError
+from ...errors import InternalError, ProgrammingError
 from ...gateway.composed import Composed, at_position, execute
 from ...gateway.gateway import Gateway
 from ...participants.unique_checks import duplicate_error
+from ...shards.definitions import default_name, owners_of_index
 from ...shards.names import shard_table
-from ...sql.constraints import behind_name, index_clause, with_columns
+from ...sql.constraints import UniqueClause, behind_name, index_clause, with_columns
 from ...sql.lexer import significant
 from ...storage import duck, settings
 from ...types import quote_identifier
@@ -48,6 +49,19 @@ def with_catalog_index(
         indexes=(*table.indexes, TableIndex(name, columns, definition, comment)),
         unique_keys=(*table.unique_keys, key) if is_local_key else table.unique_keys,
     )
+
+
+def with_index_for(gateway: Gateway, table: Table, clause: UniqueClause) -> Table:
+    """Return an indexed table with a unique index for a constraint that ALTER TABLE adds. Raises errors.Error.
+
+    A legacy table has no choice (`added_unique.py`), and the groups of a distributed table must all do the same.
+    """
+    name = clause.name or default_name(table.name, KeyKind.UNIQUE, clause.columns)
+    if table.index(name) or owners_of_index(gateway.instance, gateway.catalog, (table.schema, name)):
+        raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
+    sql = f"CREATE INDEX i ON {quote_identifier(table.name)} ({', '.join(map(quote_identifier, clause.columns))})"
+    definition, _ = definition_of(gateway, table, Composed(((sql, None),)))
+    return with_catalog_index(table, name, definition, is_local_key=True)
 
 
 def without_catalog_index(table: Table, name: str) -> Table:

@@ -14,17 +14,14 @@ from contextlib import suppress
 from ...catalog.model import Table
 from ...errors import Error, IntegrityError
 from ...gateway.gateway import Gateway
-from ...gateway.names import full_type_names
 from ...results.result import Result
 from ...shards.definitions import has_deleted_rows, linked_tables
-from ...shards.names import schema_on, table_on, use_shard
+from ...shards.names import use_shard
 from ...storage import duck, settings
-from ...types import quote_identifier
 from .blueprints import Blueprint, blueprint_of
 
 _OUTSTANDING_UPDATES = "with outstanding updates"
 _SHORT_TRANSACTION_S = 0.05
-_ASIDE = "__duckraft_rewritten"
 
 
 def despite_old_versions(gateway: Gateway, table: Table | None, run: Callable[[], Result]) -> Result:
@@ -75,20 +72,11 @@ def rewrite(gateway: Gateway, table: Table) -> bool:
 
 
 def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
-    table, generated = blueprint.table, {name.lower() for name in blueprint.generated}
-    live, aside = (table_on(home, table.schema, name) for name in (table.name, _ASIDE))
-    names = ", ".join(
-        quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
-    )
-    create, *rest = (
-        full_type_names(gateway, sql) for sql in blueprint.statements(schema_on(home, table.schema))
-    )
-    copy = [f"CREATE TABLE {aside} AS SELECT {names} FROM {live}", f"DROP TABLE {live}", create]
-    fill = [f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
     with gateway.asking() as connection, gateway.versions.changing([home]):
         settings.settle(connection)
         use_shard(connection, home)
-        for sql in ("BEGIN", *copy, *fill):  # After an error, closing the connection rolls back.
+        # After an error, closing the connection rolls back.
+        for sql in ("BEGIN", *blueprint.rewriting(gateway, home)):
             duck.execute(connection, sql)
-        with gateway.transactions.stores[home].key_maps.committing([table.key[1]]):
+        with gateway.transactions.stores[home].key_maps.committing([blueprint.table.key[1]]):
             duck.execute(connection, "COMMIT")

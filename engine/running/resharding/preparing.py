@@ -37,7 +37,8 @@ def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bo
     _check_keys(source, wanted)
     layouts.check_unlinked(sites.context.gateway, source)
     target = _beside_twin(catalog, wanted)
-    may_keep = not (reversible_s or wanted.is_bare)  # A shard that is kept has one side, and one definition.
+    # A shard that is kept has one side, and one definition.
+    may_keep = not (reversible_s or wanted.is_bare or wanted.is_rewrite)
     plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements
     needed = {file for shard, file in enumerate(files) if all(one.new != shard for one in plan.kept)}
@@ -59,6 +60,8 @@ def prepare(sites: Sites, task: Task) -> None:
     task = tasks.update(gateway, task, lambda now: replace(now, groups=plan.groups))
     sites.epoch = tasks.next_epoch(gateway)
     for site in (HOME, *plan.groups):
+        if task.wanted.is_rewrite:
+            sites.ask(site, "legacy", ())  # A new primary may not know yet that all nodes are upgraded.
         _make(sites, site, plan)
     tasks.update(
         gateway,

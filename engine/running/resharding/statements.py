@@ -30,7 +30,7 @@ from ...sql.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_reshardin
 from ...storage import interruption
 from ...system_tables.tasks import shown_names
 from ..forwarding.forwarding import catch_up
-from . import clauses, layouts, planning, preparing, tasks, wishes
+from . import clauses, layouts, legacy_tables, planning, preparing, tasks, wishes
 from .runner import Runners
 from .site.requests import serve
 from .site.shadows import changing_catalog
@@ -94,6 +94,9 @@ def _enter(context: Context, request: Request) -> list[Row]:
                     planning.estimated_s(progress),
                 )
             )
+        elif wanted.is_rewrite and wanted.tables[0].is_reference:
+            legacy_tables.rewrite_reference(sites, wanted)
+            rows.append(_told(None, [wanted.tables[0].key], layouts.clause(wanted), None, None))
         else:
             rows.append(_row(tasks.enter(gateway, wanted, reversible_s)))
             _tell_left_behind(context, wanted)
@@ -109,6 +112,8 @@ def _wanted(sites: Sites, request: Request) -> list[Layout]:
         return []
     if name is not None and not request.is_check:
         tasks.check_idle(catalog.resharding, [name])
+    if request.verb is Verb.REWRITE:
+        return legacy_tables.legacy_layouts(sites, name)
     if name is None or request.verb is Verb.REBALANCE:
         return _rebalanced(sites, name)
     wanted = wishes.wanted_by(sites, request, name)
@@ -202,7 +207,7 @@ def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layou
 def _tell_left_behind(context: Context, wanted: Layout) -> None:
     names = [table.key for table in wanted.tables]
     left = [name for name in layouts.colocated_with(context.gateway.catalog, names[0]) if name not in names]
-    if left:
+    if left and not wanted.is_rewrite:
         context.notices.append(
             Notice(
                 f'table "{wanted.tables[0].name}" will no longer be co-located with {shown_names(left)}',
@@ -215,13 +220,15 @@ def _tell_left_behind(context: Context, wanted: Layout) -> None:
 def _wait(context: Context, statement: Statement, request: Request) -> list[Row]:
     if request.verb is Verb.WAIT:
         catch_up(context)
-        numbers = [tasks.find(context.gateway.catalog.resharding, request.numbers[0]).number]
+        told = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
     else:
         told = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()
         if request.verb in (Verb.PAUSE, Verb.RESUME):
             return told
-        numbers = [row[0] for row in told]
-    return [_row(_checked(_settled(context.gateway, number), request.verb)) for number in numbers]
+    return [
+        row if row[0] is None else _row(_checked(_settled(context.gateway, row[0]), request.verb))
+        for row in told
+    ]
 
 
 def _settled(gateway: Gateway, number: int) -> Task:

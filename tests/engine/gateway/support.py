@@ -16,6 +16,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.log import SegmentedLog
 from duckraft.engine.types import Parameters, Row
 from tests.configurations.groups import with_groups
+from tests.engine.legacy_tables import legacy_tables
 
 _DECISIONS = "group_decisions"
 """The table in which a group records the outcomes of two-phase commits."""
@@ -90,7 +91,10 @@ def keys_of_three_shards(database: Database) -> list[int]:
 
 
 def create_as_before(session: Session, sql: str) -> None:
-    """Run a CREATE TABLE as before catalog format 10: DuckDB keeps its foreign keys, inside each shard."""
-    with pytest.MonkeyPatch.context() as patch:
+    """Run a CREATE TABLE as before catalog format 10: DuckDB keeps its foreign keys, inside each shard.
+
+    The tables that it references must be legacy tables too.
+    """
+    with legacy_tables(), pytest.MonkeyPatch.context() as patch:
         patch.setattr("duckraft.engine.running.defining.tables.without_keys", lambda create: (create, []))
         session.execute(sql)

@@ -10,11 +10,13 @@ from dataclasses import dataclass
 
 import pytest
 
+from duckraft.engine.alerts.builtin import OF_ALL
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.memory_budget import MemoryBudget, Usage, largest
 from tests.engine.damage import error_of
+from tests.engine.legacy_tables import legacy_tables
 
 LIMIT = "SELECT current_setting('memory_limit')"
 MB = 1_000_000
@@ -74,11 +76,14 @@ def test_a_query_that_takes_the_reserve_is_canceled():
 
 
 @pytest.mark.slow
-def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usable(tmp_path, caplog):
+def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usable(
+    tmp_path, tmp_path_factory, caplog
+):
     load = "INSERT INTO {} SELECT uuid() FROM range(50000)"
     with Database.open(tmp_path, shards=2, threads=1, memory_limit="24MB") as database:
         session, loads = database.session(), 0
-        session.execute("CREATE TABLE t (id UUID PRIMARY KEY)")
+        with legacy_tables():
+            session.execute("CREATE TABLE t (id UUID PRIMARY KEY)")
         session.execute("CREATE TABLE heap (id UUID)")
         refusals = 0
         with caplog.at_level(logging.WARNING):
@@ -95,6 +100,8 @@ def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usa
                     break
         assert refusals == 4
         assert "exceeding memory_limit (24 MB)" in caplog.text
+        alert = next(f"SELECT {rule.condition}" for rule in OF_ALL if rule.name == "legacy_indexes")
+        assert rows(session, alert) == [(True,)]
         session.execute(load.format("heap"))
         assert rows(session, "SELECT count(*), count(id) FROM t") == [(loads * 50_000,) * 2]
         for emptying in ("TRUNCATE t", "DELETE FROM t"):  # A group gets the second for a distributed table.
@@ -102,6 +109,12 @@ def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usa
             session.execute(emptying)
             assert rows(session, "SELECT count(*) FROM t") == [(0,)]
             session.execute("ROLLBACK")
+    copy = shutil.copytree(tmp_path, tmp_path_factory.mktemp("rewritten") / "db")
+    with Database.open(copy, threads=1, memory_limit="24MB") as database, database.session() as session:
+        session.execute("REWRITE t")
+        session.execute(load.format("t"))
+        assert rows(session, "SELECT count(*) FROM t") == [((loads + 1) * 50_000,)]
+        assert rows(session, alert) == [(False,)]
     with Database.open(tmp_path, threads=1, memory_limit="24MB") as database:
         session = database.session()
         assert rows(session, "SELECT count(*) FROM t") == [(loads * 50_000,)]

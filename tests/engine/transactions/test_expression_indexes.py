@@ -1,4 +1,4 @@
-"""A row on which an index cannot be evaluated is refused before it is in a log, whichever way it comes."""
+"""A row for which the index of a legacy table cannot be evaluated is refused before it is logged."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def is_refused(database: Database, session: Session, *statements: str) -> Error:
 
 
 @pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def table(session: Session, legacy: None) -> None:
     """t: rows 0 to 9, whose texts are numbers."""
     session.execute(TABLE)
     session.execute(INDEX)

@@ -23,8 +23,9 @@ from ....errors import Error, OperationalError, SerializationError
 from ....gateway.connections.table_locks import DdlScope
 from ....shards.names import user_table
 from ....sql.classify import StatementKind
-from ....sql.constraints import is_of_table
+from ....sql.constraints import columns_at, is_of_table, without_unique_keys
 from ....sql.declared_types import as_duckdb
+from ....sql.lexer import significant
 from ....sql.names import name_at, object_name
 from ....sql.sequences import in_groups
 from ....sql.statement import Statement
@@ -216,9 +217,22 @@ def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: 
 
 def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
     """Whether a group's definition of a table differs from the catalog's. A COMMENT can simply be repeated."""
-    return any(
-        not sql.startswith("COMMENT") for sql in {*made_by(sessions, group, one.table)} ^ {*one.made_by}
+    there, here = (
+        {_comparable(sql) for sql in statements if not sql.startswith("COMMENT")}
+        for statements in (made_by(sessions, group, one.table), one.made_by)
     )
+    return there != here
+
+
+def _comparable(sql: str) -> tuple[str, ...]:
+    """Return the lexemes of a statement without a table's keys, which legacy and bare shards may write differently.
+
+    DDL that changes nothing but these keys runs in a transaction, and is never left pending.
+    """
+    if sql.startswith("CREATE TABLE"):
+        start = columns_at(sql)
+        sql = sql[:start] + without_unique_keys(sql[start:].rstrip("; "), lambda _: True)[0]
+    return tuple(one.text for one in significant(sql))
 
 
 def _is_lost(error: Error) -> bool:

@@ -52,7 +52,7 @@ _AT_WORK_S = 1.0
 _LEFT_BYTES = 1 << 20
 """A checkpoint takes up to 20 ms for so much."""
 _PROCESSORS = ProcessorRoom()
-_FOR_CLIENTS = ("describe", "count")
+_FOR_CLIENTS = ("describe", "count", "legacy")
 """What a node asks a group in the name of a client, to find out what a statement means."""
 _ABOUT_ROWS = re.compile(
     r"\s*(?:select|from|with|insert|update|delete|merge\s+into|copy|execute|commit)\b", re.IGNORECASE
@@ -141,6 +141,11 @@ class Site:
                 check_has_no_states(connection, table, shard_table(table, 0))
             return [declared_blueprint(connection, table).packed() for table in tables]
 
+    def legacy(self, names: Sequence[TableKey]) -> list[TableKey]:
+        """Return those of the tables that have no bare shards. Raises OperationalError if they cannot get any yet."""
+        table_format.check_upgraded(self._gateway)
+        return [table.key for table in self._tables(names) if not table.has_bare_shards]
+
     def count(
         self, names: Sequence[TableKey], places: Sequence[str]
     ) -> list[tuple[int, int | None, int, int]]:
@@ -173,20 +178,13 @@ class Site:
         with shadows.changing_catalog(gateway):
             self._check_may_make()
             files = (made[0].placements or shadows.placed(gateway.catalog, made, kept)) if made else ()
-            plans = list(map(Blueprint.unpacked, blueprints))
-            for number, table in enumerate(made):
-                # A kept shard stays as it is, and DuckDB's foreign keys need DuckDB's indexes.
-                if (
-                    self._tables(names)[number].has_bare_shards
-                    if kept
-                    else table_format.allows_bare_shards(gateway) and not any(one.parents for one in plans)
-                ):
-                    plans[number] = plans[number].for_bare_shards(table)
-                    made[number] = plans[number].table
-            shadow = Shadow(
-                self._task, names, tuple(replace(one, placements=files) for one in made), self._epoch
-            )
-            shadows.make(self._context, shadow, plans, is_group=is_group)
+            wanted = [
+                replace(Blueprint.unpacked(one), table=replace(table, placements=files))
+                for one, table in zip(blueprints, made, strict=False)
+            ]
+            stored = shadows.as_stored(gateway, wanted, keeps_shards=bool(kept))
+            shadow = Shadow(self._task, names, tuple(one.table for one in stored), self._epoch)
+            shadows.make(self._context, shadow, stored, is_group=is_group)
 
     def keep(self, names: tuple[TableKey, ...]) -> None:
         """Take part with tables that are their own shadows: a group that is kept."""

@@ -18,6 +18,7 @@ from ....catalog.definition import placements_for
 from ....catalog.model import REFERENCE_SHARD, Catalog, Table
 from ....catalog.resharding import Resharding, Shadow
 from ....errors import Error
+from ....gateway import table_format
 from ....gateway.names import full_type_names
 from ....shards.names import schema_on, table_on
 from ....sql.sequences import in_groups, on_shards
@@ -75,6 +76,19 @@ def placed(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -
         live[0].placements[kept[shard]] if shard in kept else next(free)
         for shard in range(strategy.shard_count)
     )
+
+
+def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: bool) -> list[Blueprint]:
+    """Return the blueprints of new shadows, with bare shards where that is possible."""
+    parents = {(one.table.key[0], name) for one in declared for name in one.parents}
+
+    def is_bare(one: Blueprint) -> bool:
+        if keeps_shards:
+            return gateway.catalog.tables.get(one.table.key, one.table).has_bare_shards
+        # DuckDB's foreign keys need DuckDB's indexes.
+        return not (one.parents or one.table.key in parents) and table_format.allows_bare_shards(gateway)
+
+    return [one.for_bare_shards() if is_bare(one) else one for one in declared]
 
 
 def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, is_group: bool) -> None:

@@ -136,6 +136,7 @@ def test_it_needs_select_on_both_ends_of_a_foreign_key(shop):
 
 
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_it_covers_the_keys_that_duckdb_enforces(session):
     session.execute("CREATE TABLE kinds (id INT PRIMARY KEY, name VARCHAR) REFERENCE")
     session.execute("CREATE UNIQUE INDEX names ON kinds (upper(name))")

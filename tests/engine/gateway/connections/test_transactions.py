@@ -237,6 +237,7 @@ def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Data
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
     """Or else who adds to the one and who adds to the other would often end in a deadlock."""
     session = database.session()

@@ -217,7 +217,7 @@ def test_what_cannot_be_saved_is_not_done(
         raise OperationalError("disk full")
 
     with monkeypatch.context() as patch:
-        patch.setattr(database.gateway.catalogs, "note", failing)
+        patch.setattr(database.gateway.catalogs, "saving", failing)
         for sql in ("ALTER TABLE t ADD COLUMN w INT", "ALTER TABLE t RENAME TO u", "CREATE INDEX i ON t (v)"):
             with pytest.raises(Error, match="disk full"):
                 session.execute(sql)

@@ -14,6 +14,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.running.defining import indexed
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.usefixtures("legacy")
+
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)"
 INDEXES = ("CREATE INDEX i ON t ((CAST(s AS INTEGER)))", "CREATE INDEX j ON t ((id + 1))")
 

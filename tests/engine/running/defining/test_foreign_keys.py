@@ -85,6 +85,7 @@ def test_a_schema_goes_with_its_foreign_keys(database: Database, session: Sessio
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
     database: Database, session: Session
 ) -> None:
@@ -108,6 +109,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
     create_as_before(

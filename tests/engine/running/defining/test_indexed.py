@@ -81,6 +81,7 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("legacy")
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
     create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     error = error_of(session, "ALTER TABLE t RENAME v TO w")

@@ -19,6 +19,7 @@ NUMBER = "MACRO number(x) AS x::INT"
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", ["CREATE OR REPLACE", "DROP MACRO number; CREATE"])
+@pytest.mark.usefixtures("legacy")
 def test_rows_can_be_deleted_whose_index_calls_a_macro_with_another_meaning(
     tmp_path: Path, first: str
 ) -> None:
@@ -45,6 +46,7 @@ def test_rows_can_be_deleted_whose_index_calls_a_macro_with_another_meaning(
             assert len(rows(session, "FROM t WHERE next(s) = 1001")) == 5
 
 
+@pytest.mark.usefixtures("legacy")
 def test_an_index_goes_that_the_new_meaning_fails_for(session: Session) -> None:
     for statement in (
         f"CREATE {NUMBER}",
@@ -61,6 +63,7 @@ def test_an_index_goes_that_the_new_meaning_fails_for(session: Session) -> None:
     session.execute("DELETE FROM t")
 
 
+@pytest.mark.usefixtures("legacy")
 def test_an_index_stays_when_the_new_text_is_none(session: Session) -> None:
     for statement in (
         f"CREATE {NUMBER}",
@@ -72,6 +75,21 @@ def test_an_index_stays_when_the_new_text_is_none(session: Session) -> None:
     error_of(session, "CREATE OR REPLACE MACRO number(x) AS no_such_function(x)")
     assert rows(session, "SELECT DISTINCT index_name FROM duckdb_indexes()") == [("i",)]
     assert error_of(session, "INSERT INTO t VALUES (2, 'x')").sqlstate == "22P02"
+
+
+def test_a_macro_is_not_replaced_if_a_unique_index_would_have_duplicates(session: Session) -> None:
+    for statement in (
+        f"CREATE {NUMBER}",
+        "CREATE TABLE t (id INT, s VARCHAR) SHARD BY HASH (id)",
+        "CREATE UNIQUE INDEX i ON t (id, (number(s)))",
+        "INSERT INTO t VALUES (1, '1'), (1, '2')",
+    ):
+        session.execute(statement)
+    assert error_of(session, "CREATE OR REPLACE MACRO number(x) AS length(x)").sqlstate == "23505"
+    assert rows(session, "SELECT number('7')") == [(7,)]
+    session.execute("INSERT INTO t VALUES (1, '3')")
+    session.execute("CREATE OR REPLACE MACRO number(x) AS x::INT % 10")
+    assert error_of(session, "INSERT INTO t VALUES (1, '12')").sqlstate == "23505"
 
 
 def test_a_database_opens_whose_column_calls_a_macro_that_is_gone(tmp_path: Path) -> None:

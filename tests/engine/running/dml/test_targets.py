@@ -244,6 +244,7 @@ def test_a_macro_may_read_anything(database: Database, session: Session) -> None
     assert keys(database, "INSERT INTO t (k, n) VALUES (7, highest())") is None
 
 
+@pytest.mark.usefixtures("legacy")
 def test_foreign_keys_of_duckdb_lock_whole_shards_of_both_tables(
     database: Database, session: Session
 ) -> None:

@@ -381,6 +381,7 @@ def test_another_table_of_that_name_is_left_alone(database, monkeypatch):
     assert (len(rows(session)), len(files_with(database))) == (50, 6)
 
 
+@pytest.mark.usefixtures("legacy")
 def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
     session = filled(database)
     with held_before(monkeypatch, "take", 2) as reach:

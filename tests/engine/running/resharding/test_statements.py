@@ -106,6 +106,7 @@ def test_all_that_is_defined_stays(database):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("legacy")
 def test_tables_with_foreign_keys_go_together(database, monkeypatch):
     session = filled(database)
     create_as_before(
@@ -283,6 +284,7 @@ def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate)
         " SHARD BY HASH (id)",
     ],
 )
+@pytest.mark.usefixtures("legacy")
 def test_foreign_keys_that_cannot_go_along_are_named(session, defined):
     create_as_before(session, defined)
     assert "foreign key" in refused(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message

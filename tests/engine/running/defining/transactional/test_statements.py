@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
+from tests.engine.legacy_tables import legacy_tables
 from tests.engine.running.defining.transactional.migration import CHANGES, SETUP, left_over, run, seen
 
 pytestmark = pytest.mark.sql
@@ -206,8 +207,10 @@ def test_export_has_what_the_transaction_sees(session: Session, tmp_path: Path) 
 def test_what_cannot_be_undone_is_refused(session: Session) -> None:
     run(session, "BEGIN READ ONLY")
     assert error_of(session, CHANGES[0]).sqlstate == "25006"
-    run(session, "ROLLBACK", "DROP MACRO twice", "BEGIN")
-    error = error_of(session, "DROP TABLE notes")  # Its index calls the macro.
+    with legacy_tables():
+        run(session, "ROLLBACK", "CREATE TABLE old (n INTEGER)", "CREATE INDEX doubled ON old ((twice(n)))")
+    run(session, "DROP MACRO twice", "BEGIN")
+    error = error_of(session, "DROP TABLE old")
     assert (error.sqlstate, "twice" in error.detail) == ("25001", True)
 
 
