@@ -133,7 +133,7 @@ OF_ALL: tuple[AlertRule, ...] = (
     AlertRule(
         "legacy_indexes",
         "(SELECT 100 * memory_usage_bytes // try(parse_formatted_bytes(current_setting('memory_limit')))"
-        " FROM duckdb_memory() WHERE tag = 'ART_INDEX') > 25",
+        " FROM system.main.duckdb_memory() WHERE tag = 'ART_INDEX') > 25",
         1 * _MIN,
         Level.WARNING,
         "indexes of tables from earlier versions take {value}% of memory_limit; run REWRITE",

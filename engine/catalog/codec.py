@@ -22,6 +22,7 @@ from ..alerts.rules import AlertRules
 from ..errors import Error
 from ..types import Column
 from .archiving import ArchiveSettings
+from .declarations import TableIndex
 from .model import (
     Catalog,
     Comment,
@@ -34,7 +35,6 @@ from .model import (
     Shard,
     Stray,
     Table,
-    TableIndex,
     TableState,
     UniqueKey,
 )

@@ -10,7 +10,8 @@ import json
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from ..catalog.model import ForeignKey, KeyKind, Table, TableIndex, UniqueKey
+from ..catalog.declarations import TableIndex
+from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
 from ..shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
 from ..shards.definitions import default_name
 from ..sql.constraints import columns_at, items_of

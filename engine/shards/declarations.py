@@ -10,7 +10,8 @@ import re
 from collections.abc import Iterator
 from itertools import zip_longest
 
-from ..catalog.model import KeyKind, LocalDeclaration, Table, UniqueKey
+from ..catalog.declarations import LocalDeclaration
+from ..catalog.model import KeyKind, Table, UniqueKey
 from ..sql.constraints import columns_at, is_of_table, items_of, spans_of
 from ..sql.lexer import Lexeme, significant
 from ..storage import duck

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import KeyKind, LocalDeclaration, Table, TableIndex, UniqueKey
+from ...catalog.declarations import LocalDeclaration, TableIndex
+from ...catalog.model import KeyKind, Table, UniqueKey
 from ...constraints.kept import unique_of
 from ...errors import InternalError, ProgrammingError
 from ...gateway.composed import Composed, at_position, execute

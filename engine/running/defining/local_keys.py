@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from ...catalog.model import KeyKind, LocalDeclaration, Table, UniqueKey
+from ...catalog.declarations import LocalDeclaration
+from ...catalog.model import KeyKind, Table, UniqueKey
 from ...shards.definitions import default_name
 from ...sql.constraints import (
     UniqueClause,

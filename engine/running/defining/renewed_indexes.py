@@ -8,20 +8,25 @@ Leaves to others: a macro or a type that is gone; its tables take no changes unt
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from ...catalog.model import Definition, KeyKind, Table, UniqueKey
-from ...errors import Error
+from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...shards.definitions import texts_of, texts_of_indexed
 from ...sql.lexer import significant
 from ...storage import duck
-from .catalog_indexes import check_local_index
+from .catalog_indexes import check_local_index, without_catalog_index
 from .indexed import around_indexes
 from .shard_changes import change_shards
+
+_DROPPED = (
+    "Indexes that use {} were dropped because they cannot be built with its new definition. Correct the definition or "
+    "the rows, then recreate the indexes."
+)
 
 
 @contextmanager
@@ -32,12 +37,20 @@ def indexes_renewed(
 
     That one is gone then. The caller holds the write lock.
     """
+    tables = tables_naming(gateway, definition)
+    bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
+    with _verified(gateway, bare, definition), _rebuilt(gateway, connections, legacy, definition):
+        yield
+
+
+@contextmanager
+def _rebuilt(
+    gateway: Gateway, connections: SessionConnections, tables: Sequence[Table], definition: Definition
+) -> Iterator[None]:
+    """Drop the indexes of legacy tables before the block, and create them again after it."""
     dropping: dict[int, list[Composed]] = {}
     making: dict[int, list[Composed]] = {}
-    for table in tables_naming(gateway, definition):
-        if table.has_bare_shards:
-            _check_unique_indexes(gateway, table, definition)
-            continue
+    for table in tables:
         for number, home in enumerate(table.placements):
             before, behind = around_indexes(gateway, table, number)
             dropping.setdefault(home, []).extend(before)
@@ -52,29 +65,44 @@ def indexes_renewed(
         try:
             change_shards(gateway, connections, making, lambda _: gateway.catalog.next_version())
         except Error as error:
-            error.hint = (
-                f"Indexes that use {definition.name} were dropped because they cannot be built with its new "
-                "definition. Correct the definition or the rows, then recreate the indexes."
-            )
+            error.hint = _DROPPED.format(definition.name)
             raise
 
 
-def _check_unique_indexes(gateway: Gateway, table: Table, definition: Definition) -> None:
-    """Raise errors.Error if a definition would break a unique index of the catalog."""
+@contextmanager
+def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition) -> Iterator[None]:
+    """Drop the unique indexes of the catalog that the block's definition breaks, and raise the reason after it."""
+    catalog, failure = gateway.catalog, None
+    for table in tables:
+        for key in _local_indexes(table):
+            if (error := _violation(gateway, table, key, definition)) is not None:
+                catalog = catalog.with_table(without_catalog_index(catalog.tables[table.key], key.name))
+                failure = error
+    if failure is None:
+        yield
+        return
+    gateway.views.publish(catalog)  # First, so that no crash leaves a key that the rows violate.
+    try:
+        yield
+    except Error as refusal:
+        refusal.hint = _DROPPED.format(definition.name)
+        raise
+    failure.hint = _DROPPED.format(definition.name)
+    raise failure
+
+
+def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Definition) -> Error | None:
+    """Return why a unique index would not hold with a new definition. Raises errors.Error if that is invalid."""
     gateway.transactions.show()
     with gateway.asking(about_rows=False) as connection:
         duck.execute(connection, "BEGIN")  # Closing the connection rolls back.
         duck.execute(connection, definition.sql)
-        for key in _local_indexes(table):
-            try:
-                for shard in range(len(table.placements)):
-                    check_local_index(gateway, connection, table, key, shard)
-            except Error as error:
-                error.hint = (
-                    f'Unique index "{key.name}" uses {definition.name}. Correct the definition or the rows, or drop '
-                    "the index."
-                )
-                raise
+        try:
+            for shard in range(len(table.placements)):
+                check_local_index(gateway, connection, table, key, shard)
+        except (DataError, IntegrityError, ProgrammingError) as error:
+            return error
+    return None
 
 
 def _local_indexes(table: Table) -> list[UniqueKey]:

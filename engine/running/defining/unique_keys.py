@@ -12,7 +12,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from itertools import count
 
-from ...catalog.model import KeyKind, LocalDeclaration, Table, UniqueKey
+from ...catalog.declarations import LocalDeclaration
+from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway

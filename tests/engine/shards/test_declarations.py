@@ -30,6 +30,11 @@ SCRIPTS = {
         CREATE UNIQUE INDEX p ON t (b) WHERE a > 0; ALTER TABLE t RENAME b TO "order"; ALTER TABLE t RENAME a TO k;
         ALTER TABLE t RENAME CONSTRAINT t_pkey TO pk; ALTER TABLE t RENAME TO u
     """,
+    "fields": """
+        CREATE TABLE t (d INT, v INT, f STRUCT(d INT, e INT)); CREATE INDEX j ON t ((f.d), d, abs(v));
+        COMMENT ON INDEX j IS 'kept'; ALTER TABLE t RENAME d TO e; ALTER TABLE t RENAME v TO abs;
+        ALTER TABLE t ADD PRIMARY KEY (e)
+    """,
     "added keys": """
         CREATE TABLE t (a INT, b INT CHECK (b > 0), l INT[]) REFERENCE; ALTER TABLE t ADD PRIMARY KEY (a);
         ALTER TABLE t ADD CONSTRAINT u UNIQUE (b); ALTER TABLE t ADD k INT UNIQUE; CREATE INDEX l ON t (l);

@@ -28,7 +28,7 @@ def _indexes(database: Database) -> list[str]:
 
 
 @pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def table(session: Session, legacy: None) -> None:
     session.execute('CREATE TABLE t (k INT PRIMARY KEY, v INT, "W x" VARCHAR)')
     session.execute("INSERT INTO t SELECT range, range, 'x' FROM range(10)")
     session.execute('CREATE INDEX "I" ON t (v, (abs(v)), "W x")')
@@ -81,7 +81,6 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
 
 
 @pytest.mark.quick
-@pytest.mark.usefixtures("legacy")
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
     create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     error = error_of(session, "ALTER TABLE t RENAME v TO w")

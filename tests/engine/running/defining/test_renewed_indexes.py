@@ -77,7 +77,7 @@ def test_an_index_stays_when_the_new_text_is_none(session: Session) -> None:
     assert error_of(session, "INSERT INTO t VALUES (2, 'x')").sqlstate == "22P02"
 
 
-def test_a_macro_is_not_replaced_if_a_unique_index_would_have_duplicates(session: Session) -> None:
+def test_a_unique_index_is_verified_when_its_macro_is_replaced(session: Session) -> None:
     for statement in (
         f"CREATE {NUMBER}",
         "CREATE TABLE t (id INT, s VARCHAR) SHARD BY HASH (id)",
@@ -85,11 +85,12 @@ def test_a_macro_is_not_replaced_if_a_unique_index_would_have_duplicates(session
         "INSERT INTO t VALUES (1, '1'), (1, '2')",
     ):
         session.execute(statement)
-    assert error_of(session, "CREATE OR REPLACE MACRO number(x) AS length(x)").sqlstate == "23505"
-    assert rows(session, "SELECT number('7')") == [(7,)]
-    session.execute("INSERT INTO t VALUES (1, '3')")
+    error_of(session, "CREATE OR REPLACE MACRO number(x) AS no_such_function(x)")
     session.execute("CREATE OR REPLACE MACRO number(x) AS x::INT % 10")
     assert error_of(session, "INSERT INTO t VALUES (1, '12')").sqlstate == "23505"
+    error = error_of(session, "CREATE OR REPLACE MACRO number(x) AS length(x)")
+    assert (error.sqlstate, "dropped" in str(error.hint)) == ("23505", True)
+    assert rows(session, "SELECT index_name FROM duckdb_indexes()") == []
 
 
 def test_a_database_opens_whose_column_calls_a_macro_that_is_gone(tmp_path: Path) -> None:
