@@ -27,6 +27,11 @@ class Spool:
         self.count = 0
         """How many rows there are."""
 
+    @property
+    def is_in_memory(self) -> bool:
+        """Whether the rows are so few that they need no file."""
+        return self._writer is None
+
     def add(self, batch: pa.RecordBatch) -> None:
         """Keep some rows. Raises OperationalError if the disk does not."""
         self.count += batch.num_rows

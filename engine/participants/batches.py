@@ -8,7 +8,7 @@ transaction can see until then.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ import numpy as np
 
 from ..catalog.model import Table
 from ..gateway.columns import described_columns
+from ..sharding.arrow_keys import TYPES
 from ..sharding.keys import types_of
 from ..shards.definitions import nullable_columns, text_of
 from ..storage import duck
@@ -23,6 +24,7 @@ from ..storage.arriving import projected
 from ..storage.rows import ROWS_NAME, compact
 from ..transactions import writer
 from ..transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
+from ..transactions.duckdb_hash import hash_columns, is_computable
 from ..transactions.hash_runs import NONE, Words, repeated
 from ..transactions.locks import Mode
 from ..transactions.mapped_keys import mapped_key, words_of
@@ -66,38 +68,50 @@ class LocalBatch:
 
     def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Take the keys of rows whose last column is their shard, and pass the rows on."""
-        if (self._types or self._unique) and self._rows <= MOST_LOCKED_ROWS:
-            shard = quote_identifier(batch.schema.names[-1])
-            with self._transactions.shared.stores[self._table.homes[0]].key_maps.connect() as connection:
-                self._take(projected(connection, batch, self._select(shard)))
+        if not (self._types or self._unique) or self._rows > MOST_LOCKED_ROWS:
+            return batch
+        connect = self._transactions.shared.stores[self._table.homes[0]].key_maps.connect
+        named = {one.name.lower(): batch.column(at) for at, one in enumerate(self._write.columns)}
+        unique = [[named[name] for name in key.columns] for key in self._unique]
+        if (
+            all(kind.name in TYPES for kind in self._types)
+            and all(is_computable(key, connect) for key in self._unique)
+            and not any(column.null_count for columns in unique for column in columns)
+        ):
+            shard_key = [named[name.lower()] for name in self._table.shard_key]
+            self._take(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
+        else:
+            with connect() as connection:
+                self._take_selected(
+                    projected(connection, batch, self._select(quote_identifier(batch.schema.names[-1])))
+                )
         return batch
 
     def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
         """Take the keys of the rows in a table. shard: its column with their shard."""
-        for hashes in duck.arrow_stream(
-            connection, f"SELECT {self._select(shard)} FROM {stage}", None, _READ_ROWS
-        ):
-            self._take([hashes])
+        self._take_selected(
+            duck.arrow_stream(connection, f"SELECT {self._select(shard)} FROM {stage}", None, _READ_ROWS)
+        )
 
     def _select(self, shard: str) -> str:
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
         return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 
-    def _take(self, hashed: Sequence[pa.RecordBatch]) -> None:
-        for batch in hashed:
-            self._rows += batch.num_rows
-            numbers, *columns = batch.columns
-            if not batch.num_rows or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
-                continue  # A row without a shard ends the load.
-            shards = np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
-            order, counts = np.argsort(shards, kind="stable"), np.bincount(shards)
-            shard_keys = combined(list(map(part_hashes, self._types, columns)))
-            columns = [shard_keys, *map(words_of, columns[len(self._types) :])]
-            for shard, rows in enumerate(np.split(order, counts.cumsum()[:-1])):
-                if len(rows):
-                    self._hashes.setdefault(shard, []).append(
-                        [one[rows] if len(one) else one for one in columns]
-                    )
+    def _take_selected(self, selected: Iterable[pa.RecordBatch]) -> None:
+        for numbers, *columns in (batch.columns for batch in selected):
+            self._take(numbers, columns, map(words_of, columns[len(self._types) :]))
+
+    def _take(self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]) -> None:
+        self._rows += len(numbers)
+        if not len(numbers) or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
+            return  # A row without a shard ends the load.
+        shards = np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
+        columns = [combined(list(map(part_hashes, self._types, shard_key))), *unique]
+        for shard, rows in enumerate(
+            np.split(np.argsort(shards, kind="stable"), np.bincount(shards).cumsum()[:-1])
+        ):
+            if len(rows):
+                self._hashes.setdefault(shard, []).append([one[rows] if len(one) else one for one in columns])
 
     def lock_first(self, *, has_all_rows: bool) -> bool:
         """Lock what can be locked before the rows are written. Return whether `check` has to follow the writing."""

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ..catalog.model import Table
 
 UNPLACED = "duckraft unplaced"
-"""The name of the extra column if it is a constant, because the group finds the shards faster than SQL could."""
+"""The name of the extra column if its values do not count, because the group finds the shards faster than SQL could."""
 
 
 def shard_sql(table: Table) -> str:

@@ -9,6 +9,7 @@ recently used page leaves first. Safe for threads; no lock is held while DuckDB 
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from array import array
@@ -25,7 +26,8 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
-from .key_map import KeyMaps
+from .duckdb_hash import hash_value, is_computable
+from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 LONGEST_BYTES = 4000
@@ -100,7 +102,10 @@ class _Table:
 
 
 class RowCache:
-    """query: runs one on the shard. clock: the CPU time of the calling thread."""
+    """query: runs one on the shard. clock: the CPU time of the calling thread.
+
+    sees_latest: False if `query` runs in a transaction.
+    """
 
     def __init__(
         self,
@@ -109,7 +114,9 @@ class RowCache:
         clock: Callable[[], float] = time.thread_time,
         *,
         key_maps: KeyMaps,
+        sees_latest: bool = True,
     ) -> None:
+        self._sees_latest = sees_latest
         self._key_maps = key_maps
         self.limit_bytes = 1 << 20
         self.size_bytes = self.hits = self.misses = 0
@@ -251,15 +258,38 @@ class RowCache:
         return run if fits and not any(one and one.block for one in cached) else range(number, number + 1)
 
     def _read_row(self, layout: RowLayout, key: Key) -> Row | None:
-        epoch, wanted = self._key_maps.epoch, f"= {key[-1]}" if type(key[-1]) is int else None
-        candidates = self._candidates(layout, key)
-        rows = self._select(_row_sql(layout), layout, key, wanted, candidates)
-        if candidates and not self._key_maps.is_unchanged(epoch):
-            rows = self._select(_row_sql(layout), layout, key, wanted)
+        rows = self._read_mapped(layout, key)
+        if rows is None:
+            rows = self._select(
+                _row_sql(layout), layout, key, f"= {key[-1]}" if type(key[-1]) is int else None
+            )
         return None if not rows else INEXACT if rows[0][-1] else rows[0][:-1]
 
-    def _candidates(self, layout: RowLayout, key: Key) -> str:
-        """Return a relation with the few rows that may have a key; empty if the table is to be scanned."""
+    def _read_mapped(self, layout: RowLayout, key: Key) -> list[Row] | None:
+        """Read a key's row through the key map, or return None if the table is to be scanned."""
+        maps = self._key_maps
+        epoch, changed_at = maps.epoch, maps.changed_at
+        if (found := self._candidates(layout, key)) is None:
+            return None
+        if self._sees_latest and len(found.rowids) < 2:
+            # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
+            query = f"SELECT {_row_sql(layout)} FROM {found.table} WHERE rowid = "
+            rows = [
+                row
+                for one in found.rowids
+                for row in self._query(f"{query}{one}", None)
+                if row[: len(key)] == key
+            ]
+            if (
+                maps.changed_at == changed_at < math.inf
+                and maps.is_unchanged(epoch)
+                and (rows or not found.rowids)
+            ):
+                return rows
+        rows = self._select(_row_sql(layout), layout, key, None, f"({found.query})")
+        return rows if maps.is_unchanged(epoch) else None
+
+    def _candidates(self, layout: RowLayout, key: Key) -> Candidates | None:
         maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
         mapped = (
             None
@@ -267,12 +297,14 @@ class RowCache:
             else next((one for one in maps.keys if one.parts == names and one.is_plain), None)
         )
         if maps is None or mapped is None or not maps.is_large():
-            return ""
-        (hashes,) = self._query(
-            f"SELECT {mapped.hash_of([f'?::{kind}' for _, kind in layout.key])}", list(key)
-        )
-        found = maps.current(mapped).candidates(hashes)
-        return "" if found is None else f"({found.query})"
+            return None
+        if is_computable(mapped, self._key_maps.connect):
+            hashes: Row = (hash_value(mapped, key),)
+        else:
+            (hashes,) = self._query(
+                f"SELECT {mapped.hash_of([f'?::{kind}' for _, kind in layout.key])}", list(key)
+            )
+        return maps.current(mapped).candidates(hashes)
 
     def _read_pages(self, layout: RowLayout, key: Key, numbers: range) -> dict[Key, _Block]:
         last = len(key) - 1

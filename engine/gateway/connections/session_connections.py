@@ -74,6 +74,8 @@ class SessionConnections:
         """As `run_returning` takes it, for the change that runs."""
         self.remote: Remote | None = None
         """The participant for distributed tables, in a database that has replication groups."""
+        self.handed_rows: pa.RecordBatchReader | None = None
+        """What the running statement reads as the table HANDED_IN."""
         self.coordinators_rows: pa.RecordBatchReader | None = None
         """In a replication group: the rows that the running statement reads as `storage.rows.HANDED_IN`."""
         self.prefers_reference = False

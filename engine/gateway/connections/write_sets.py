@@ -42,7 +42,10 @@ class SessionWriteSets:
         known = self._caches.get(writer.number)
         if known is None or known[0] != writer.base:
             cache = RowCache(
-                writer.number, partial(duck.rows, writer.connection), key_maps=writer.store.key_maps
+                writer.number,
+                partial(duck.rows, writer.connection),
+                key_maps=writer.store.key_maps,
+                sees_latest=False,
             )
             known = self._caches[writer.number] = writer.base, cache
         return known[1]

@@ -61,6 +61,7 @@ from .write_target import WriteTarget
 if TYPE_CHECKING:
     from ...participants.batches import LocalBatch
 
+_ONLY_HANDED = regex(rf'(?s)SELECT (.*) FROM "{HANDED_IN}"')
 _LISTED_COLUMNS = regex(
     rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{HANDED_IN}"\)?"""
 )
@@ -164,6 +165,12 @@ def _insert(
             )
     with at_position(None):
         job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
+        if (
+            is_batch
+            and (found := _ONLY_HANDED.fullmatch(parts.query))
+            and len(given) == len(parts.columns or given)
+        ):
+            job = replace(job, handed=found[1])
         if is_repeatable:
             checked.put(sql, job)
         return load_all(gateway, connections, replace(job, parameters=parameters), locked)

@@ -34,6 +34,7 @@ class Load:
     told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returning_order.py`.
     unique: where rows in conflict change others, the columns of the key; of several rows with one, the first counts.
     has_condition: whether others may be left out as well. is_batch, reads_tables: as in `WriteTarget`.
+    handed: the select list of the user's query, if that reads nothing but the rows that were handed in.
     """
 
     table: Table
@@ -50,6 +51,7 @@ class Load:
     dealt: int = 0
     is_batch: bool = False
     reads_tables: bool = True
+    handed: str = ""
 
     @property
     def keeps_first(self) -> bool:

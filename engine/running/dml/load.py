@@ -19,7 +19,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
-from ...errors import NoShardError
+from ...errors import DataError, NoShardError
 from ...gateway.connections import SessionConnections
 from ...monitoring.recorder import CHANGE, Work, work
 from ...participants.interface import Loader, Participant
@@ -31,6 +31,7 @@ from ...storage import duck, interruption
 from ...storage.arriving import arriving
 from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
 from ...threads import start_thread
+from ...types import quote_identifier
 from ..reading.memory import limit_bytes
 from .duplicate_keys import repeated_rows
 from .job import SHARD, Load, Loaded, no_shard
@@ -220,6 +221,16 @@ def _numbered(
             if batch.num_rows:
                 yield _placed(job, batch.drop_columns(UNPLACED)) if UNPLACED in batch.schema.names else batch
         return
+    most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
+    if (handed := connections.handed_rows) is not None and _are_ready(job, handed.schema):
+        for batch in coalesced(_validated(handed), BATCH_ROWS, most_bytes):
+            placed = _placed(job, named := batch.rename_columns(job.columns))
+            yield (
+                placed
+                if placement is None
+                else placed.add_column(named.num_columns, UNPLACED, placed.column(-1))
+            )
+        return
     if hashed_in_arrow(job.table.strategy) is None:
         sql = job.numbered_query(placement)
     else:
@@ -232,8 +243,33 @@ def _numbered(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
     )
     with connections.snapshots.one_moment() if job.reads_tables else nullcontext(), closing(batches):
-        for batch in coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes):
+        for batch in coalesced(batches, BATCH_ROWS, most_bytes):
             yield _placed(job, batch)
+
+
+def _are_ready(job: Load, schema: pa.Schema) -> bool:
+    """Return whether rows that were handed in are what the job's query would make of them, and can be placed here."""
+    from ...storage.arrow_types import has_types  # Late: it needs Arrow.
+
+    is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
+    return (
+        is_unchanged
+        and hashed_in_arrow(job.table.strategy) is not None
+        and has_types(schema, job.write.columns)
+    )
+
+
+def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
+    """Yield rows that DuckDB will not see before they are committed, and must not refuse then."""
+    import pyarrow as pa
+
+    for batch in rows:
+        interruption.check()
+        try:
+            batch.validate(full=True)
+        except pa.ArrowInvalid as error:
+            raise DataError(f"the rows are not valid Arrow: {error}", sqlstate="22000") from None
+        yield from (batch.slice(start, BATCH_ROWS) for start in range(0, batch.num_rows, BATCH_ROWS))
 
 
 def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:

@@ -23,10 +23,11 @@ def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Re
     connections = context.connections
     with arriving(connections.gateway, HANDED_IN, rows.schema, rows):
         connections.coordinators_rows = rows if is_coordinator(context.gateway, context.client) else None
+        connections.handed_rows = rows
         try:
             result = run()
         finally:
-            connections.coordinators_rows = None
+            connections.handed_rows = connections.coordinators_rows = None
         if not result.keep(BATCH_ROWS):  # A query reads them for as long as its own rows come.
             result.move(context.gateway.scratch.path)
         result.check()

@@ -27,6 +27,7 @@ from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
 from duckraft.engine.types import Column, quote_identifier
 
 from ...spool import Spool
+from ..bounds import bound_of
 from ..origins import origins, told_columns
 from ..values.rows import takes_arrow
 from .copy_binary import BinaryReader
@@ -38,6 +39,8 @@ from .copy_syntax import CopyText, parse_copy
 from .copy_text import TextReader
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from ..state import ClientState
 
 _BATCH_ROWS = 8192
@@ -98,8 +101,8 @@ class CopyIn:
         try:
             count = self._insert_few(spool) if spool.count <= _FEW_ROWS else None
             if count is None:
-                result = self._state.session.execute(self._insert(self._query()), rows=spool.reader())
-                count = result.rowcount
+                query, rows = self._parsed(spool) or (self._query(), spool.reader())
+                count = self._state.session.execute(self._insert(query), rows=rows).rowcount
             self._tell_order()
             return count
         except DataError as error:
@@ -166,6 +169,21 @@ class CopyIn:
             return None
         text = self._insert(f"VALUES {', '.join([row] * len(rows))}")
         return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
+
+    def _parsed(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
+        """Return a query with rows that have their columns' types already, if they are few and need no DuckDB."""
+        import pyarrow as pa
+
+        from duckraft.engine.storage.arrow_types import parsed
+
+        if not spool.is_in_memory or self._text.condition is not None or any(map(bound_of, self.columns)):
+            return None
+        batch = parsed(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
+        if batch is None:
+            return None
+        names = ", ".join(quote_identifier(column.name) for column in self.columns)
+        rows = pa.RecordBatchReader.from_batches(batch.schema, [batch])
+        return f"SELECT {names} FROM {quote_identifier(HANDED_IN)}", rows
 
     def _insert(self, rows: str) -> str:
         names = ", ".join(quote_identifier(column.name) for column in self.columns)

@@ -108,7 +108,7 @@ def test_a_commit_that_finds_no_room_on_a_replica_waits_for_it_also_beyond_a_res
         raise OperationalError("no space left on device", sqlstate="53100")
 
     with monkeypatch.context() as full:
-        full.setattr(replay, "apply", apply)
+        full.setattr(replay.KeyedWrites, "apply", apply)
         primary.run("INSERT INTO t VALUES (1, 'a')")
         assert tried.wait(60)
         assert other.run("SELECT count(*) FROM t") == [(0,)]

@@ -13,7 +13,6 @@ import pytest
 from duckraft.engine.backup.restoring import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
-from duckraft.engine.gateway.connections import preparing
 from duckraft.engine.storage import duck, operations
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import prepared, store, writer
@@ -82,18 +81,23 @@ def check_all_have(members: Members, expected: list[Any]) -> None:
         assert (member.run(TOTALS), member.failures) == (expected, [])
 
 
-@pytest.mark.quick
-def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+def forbid_execution(monkeypatch):
+    """Fails the test if a logged operation of the user's runs again."""
     apply = KeyedWrites.apply
 
     def only_the_head(self, operation, *rest):
         assert '"prepared"' in operation.sql, "executed again"
         apply(self, operation, *rest)
 
+    monkeypatch.setattr(KeyedWrites, "apply", only_the_head)
+
+
+@pytest.mark.quick
+def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    forbid_execution(monkeypatch)
     with database.session() as session:
         for sql in LOAD:
             session.execute(sql)
-        monkeypatch.setattr(KeyedWrites, "apply", only_the_head)
         loaded = wal_bytes(database)
         session.execute(PREPARE)
     assert run(database, TOTALS) == EMPTY
@@ -142,7 +146,7 @@ def test_no_checkpoint_comes_while_it_ends(database: Database, monkeypatch: pyte
 
 def test_a_due_checkpoint_runs_after_the_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store, "CHECKPOINT_BYTES", 20_000)
-    monkeypatch.setattr(preparing, "apply", lambda *_: pytest.fail("executed again"))
+    forbid_execution(monkeypatch)
     with Database.open(tmp_path / "data", shards=2, threads=1) as database:
         assert run(database, TABLE, *LOAD, PREPARE, COMMIT, TOTALS) == LOADED
         assert wal_bytes(database) < 20_000

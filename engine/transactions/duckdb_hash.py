@@ -1,0 +1,76 @@
+"""`MappedKey.hash_of` without a query, for keys of integers and UUIDs. A query costs as much as a whole small batch.
+
+DuckDB does not promise its hash, so each list of types is compared with DuckDB's results before it is used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from ..sharding.arrow_keys import TYPES, halves
+from ..sharding.stable_hash import MASK_32, MASK_64
+from ..storage import duck
+from .key_map import Connect
+from .mapped_keys import MappedKey, words_of
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from .hash_runs import Words
+
+_MULTIPLIER = 0xD6E8_FEB8_6659_FD93
+_SAMPLE_ROWS = 256
+_agrees: dict[tuple[str, ...], bool] = {}
+
+
+def is_computable(key: MappedKey, connect: Connect) -> bool:
+    """Return whether this module gives DuckDB's hashes for a key. Raises errors.Error."""
+    if not (key.is_plain and TYPES.issuperset(key.types)):
+        return False
+    if key.types not in _agrees:
+        values = (f"{_sample(kind, at)} AS {key.parts[at]}" for at, kind in enumerate(key.types))
+        rows = f"SELECT {', '.join(values)} FROM system.main.range({_SAMPLE_ROWS}) AS r(i)"
+        with connect() as connection:
+            (batch,) = duck.arrow_stream(
+                connection, f"SELECT *, {key.row_hash} FROM ({rows})", None, _SAMPLE_ROWS
+            )
+        *columns, hashes = batch.columns
+        _agrees[key.types] = bool((hash_columns(key, columns) == words_of(hashes)).all())
+    return _agrees[key.types]
+
+
+def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:
+    """Return the hash of each row, from the columns of the key. They must have no NULL."""
+    hashes: Words = _hash(key.types, list(map(halves, columns, key.types)))
+    return hashes
+
+
+def hash_value(key: MappedKey, value: Sequence[Any]) -> int:
+    """Return the hash of one value, whose parts are Python's integers and UUIDs."""
+    return int(_hash(key.types, [(int(part) & MASK_64, int(part) >> 64) for part in value]))
+
+
+def _hash(types: Sequence[str], parts: Sequence[tuple[Any, Any]]) -> Any:
+    result: Any = 0
+    for kind, (low, high) in zip(types, parts, strict=True):
+        own = _mix(low if kind in ("BIGINT", "UBIGINT", "UUID") else low & MASK_32)
+        result = _round(result) ^ (own ^ _mix(high ^ 1 << 63) if kind == "UUID" else own)
+    return result | 1
+
+
+def _mix(word: Any) -> Any:
+    word = _round(_round(word))
+    return word ^ word >> 32
+
+
+def _round(word: Any) -> Any:
+    return (word ^ word >> 32) * _MULTIPLIER & MASK_64
+
+
+def _sample(kind: str, seed: int) -> str:
+    """Return SQL for values of a type with all magnitudes and signs."""
+    if kind == "UUID":
+        return f"CAST(system.main.md5(CAST(r.i + {seed} AS VARCHAR)) AS UUID)"
+    magnitude = f"CAST(system.main.hash(r.i, {seed}) AS HUGEINT) >> r.i % 64"
+    return f"coalesce(TRY_CAST(({magnitude}) * (r.i % 3 - 1) AS {kind}), 1)"
