@@ -88,6 +88,7 @@ SUPPORT = (
     "tests/operators/",
     "tests/pages/",
     "tests/released/",
+    "tests/keys/",
     "tests/replay/",
     "tests/rights/",
     "tests/roads/",

@@ -28,7 +28,10 @@ def _megabytes(folder):
 @click.command()
 @click.option("--seconds", default=200, show_default=True, type=click.IntRange(min=_REPORTS))
 @click.option("--key/--no-key", default=True, show_default=True, help="Whether the table has a primary key.")
-def retention(seconds, key):
+@click.option(
+    "--readers", default=0, show_default=True, help="How many sessions scan the table without a pause."
+)
+def retention(seconds, key, readers):
     """Insert 40,000 rows a second, which expire after ten seconds."""
     with tempfile.TemporaryDirectory() as folder, Database.open(folder) as database:
         loader, waits_s, is_over = database.session(), [], threading.Event()
@@ -44,7 +47,14 @@ def retention(seconds, key):
                 session.execute("INSERT INTO t VALUES (?, now(), 'x')", [-number])
                 waits_s.append(time.monotonic() - began_s)
 
-        (writer := threading.Thread(target=write)).start()
+        def read():
+            session = database.session()
+            while not is_over.is_set():
+                session.execute("SELECT max(payload) FROM t").fetchall()
+
+        threads = [threading.Thread(target=work) for work in (write, *[read] * readers)]
+        for thread in threads:
+            thread.start()
         began_s, sizes = time.monotonic(), []
         try:
             for second in range(seconds):
@@ -54,7 +64,8 @@ def retention(seconds, key):
                 sizes.append(_megabytes(Path(folder)))
         finally:
             is_over.set()
-            writer.join()
+            for thread in threads:
+                thread.join()
         step = seconds // _REPORTS
         ((left,),) = loader.execute("SELECT count(*) FROM t").fetchall()
         click.echo(

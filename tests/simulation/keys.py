@@ -29,7 +29,7 @@ from duckraft.engine.transactions import key_map
 
 from .events import Violation
 
-STEPS, TENANTS, IDS = 100, 3, 8
+STEPS, TENANTS, IDS = 60, 3, 8
 _LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 _WOULD_WAIT = ("57014", "55P03")
 
@@ -73,13 +73,18 @@ class Simulation:
             database.gateway.shared(Compactor).close()
             self._set_up(database)
             with self._patched():
-                actions = (self._statement, self._move, self._step_of_round, self._checkpoint)
-                for action in self._random.choices(actions, (12, 2, 1, 2), k=STEPS):
+                actions = (
+                    self._statement,
+                    self._move,
+                    self._step_of_round,
+                    self._checkpoint,
+                    self._free_tail,
+                    self._move_under_writer,
+                )
+                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
-            for client in self._clients:
-                while client.state != "idle":
-                    self._end(client)
+            self._end_all()
             for client in self._clients:
                 self._expect(client, "true", client.rows)
 
@@ -140,9 +145,9 @@ class Simulation:
         self._trace("compaction has ended")
 
     def _step_of_round(self):
-        self._trace("a round goes on")
-        if self._bug is not None:
+        if self._bug is not None:  # It might fail, rather than do damage.
             return
+        self._trace("a round goes on")
         if next(self._round, None) is None:
             round_ = Round(self._store, self._steps, EAGER, ShardHistory())
             self._round = round_.compact(round_.wasteful_tables(lambda _: True), self._wait)
@@ -166,7 +171,39 @@ class Simulation:
         for _ in range(self._random.randrange(4)):
             self.counts["statements during compaction"] += self._statement()
 
+    # Sequences that chance seldom produces
+
+    def _free_tail(self):
+        """Has a checkpoint free the last row group, which the maps cover."""
+        client = self._end_all()
+        self._checkpoint()
+        self._execute(client, f"INSERT INTO t SELECT {TENANTS}, range, 0 FROM range({IDS})")
+        self._execute(client, f"DELETE FROM t WHERE tenant = {TENANTS} AND id IN {tuple(range(IDS))}")
+        self._checkpoint()
+
+    def _move_under_writer(self):
+        client = self._end_all()
+        self._begin(client)
+        self._execute(client, f"UPDATE t SET v = v + 1 WHERE tenant = {client.tenant}")
+        client.rows = {one: value + 1 for one, value in client.rows.items()}
+        if self._random.random() < 0.5:
+            self._prepare(client)
+        self._move()
+        self._end_all()
+
     # Sessions
+
+    def _end_all(self):
+        """Commits all transactions, and returns any client."""
+        for client in self._clients:
+            while client.state != "idle":
+                self._end(client)
+            client.committed = dict(client.rows)
+        return self._random.choice(self._clients)
+
+    def _prepare(self, client):
+        self._execute(client, f"PREPARE TRANSACTION '{client.tenant}'")
+        client.state = "prepared"
 
     def _statement(self):
         """Has a session run a statement, and returns whether it did so without waiting."""
@@ -203,8 +240,7 @@ class Simulation:
                 self._execute(client, f"COMMIT PREPARED '{client.tenant}'")
                 client.state = "idle"
         elif self._random.random() < 0.4:
-            self._execute(client, f"PREPARE TRANSACTION '{client.tenant}'")
-            client.state = "prepared"
+            self._prepare(client)
         else:
             self._execute(client, "COMMIT")
             client.state = "idle"

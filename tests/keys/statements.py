@@ -1,0 +1,211 @@
+"""Generates statements whose keys collide, each with a known effect on the sum of column `v` over all tables.
+
+A row is derived from a number. The rows of every eighth number are permanent: nothing deletes them or changes their
+primary key, so a statement that does not find one is wrong whatever the other sessions do.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+NUMBERS, TAGS, MOST_ROWS = 160, 40, 4
+PERMANENT = range(0, NUMBERS, 8)
+
+
+@dataclass(frozen=True)
+class Table:
+    """key: the columns of its primary key. unique: those of another key, if it has one."""
+
+    name: str
+    key: str
+    placement: str
+    unique: str = ""
+
+    def definition(self):
+        columns = "id BIGINT, tenant INT, url VARCHAR, code INT, tag INT, v BIGINT"
+        keys = f"PRIMARY KEY ({self.key})" + (f", UNIQUE ({self.unique})" if self.unique else "")
+        return f"CREATE TABLE {self.name} ({columns}, {keys}) {self.placement}"
+
+    def where(self, number):
+        values = dict(zip(("id", "tenant", "url"), identity(number), strict=True))
+        return " AND ".join(f"{column} = {values[column]!r}" for column in self.key.split(", "))
+
+    def duplicates(self):
+        return " UNION ALL ".join(
+            f"SELECT '{key}', min(id) FROM {self.name} GROUP BY {key} HAVING count(*) > 1"
+            for key in filter(None, (self.key, self.unique))
+        )
+
+
+TABLES = (
+    Table("plain", "id", "SHARD BY HASH (id)"),
+    Table("composite", "tenant, id", "SHARD BY HASH (tenant)"),
+    Table("texts", "url", "SHARD BY HASH (url)"),
+    Table("two_keys", "tenant, id", "SHARD BY HASH (tenant)", "tenant, code"),
+    Table("spanning", "id", "SHARD BY HASH (id)", "code"),
+)
+COLUMNS = "id, tenant, url, code, tag, v"
+
+
+def identity(number):
+    return number, number % 7, f"https://example.com/a/long/prefix/{number}"
+
+
+@dataclass(frozen=True)
+class Generated:
+    """A statement. adds: to the sum, for each row that it counts. is_right: judges its rows and its row count."""
+
+    sql: str
+    adds: int = 0
+    is_right: Callable[[list, int], bool] = lambda _rows, _count: True
+    may_collide: bool = False
+
+    @property
+    def deletes(self):
+        """Whether it returns the values that it takes from the sum."""
+        return self.sql.startswith("DELETE")
+
+
+class Generator:
+    """That of one session. amount: what it adds to `v`. file: its own, for COPY."""
+
+    def __init__(self, rng: random.Random, amount: int, file: Path):
+        self._rng, self._amount, self._file = rng, amount, file
+        self._weights = {
+            self._read: 14,
+            self._increment: 22,
+            self._insert: 10,
+            self._delete: 12,
+            self._load: 5,
+            self._upsert: 5,
+            self._merge: 1,
+            self._change_key: 2,
+            self._change_column: 3,
+            self._increment_several: 1,
+            self._delete_by_index: 2,
+            self._compare_with_scan: 3,
+            self._look_for_duplicates: 1,
+        }
+
+    def next(self, table):
+        return self._rng.choices(list(self._weights), list(self._weights.values()))[0](table)
+
+    def burst(self, table, count):
+        """Returns point statements about one row, most of which need no call of DuckDB."""
+        number = self._number()
+        return self._rng.choices((self._update(table, number), self._select(table, number)), (2, 1), k=count)
+
+    def _number(self):
+        """Half of all statements are about a few rows."""
+        return self._rng.randrange(self._rng.choice((12, NUMBERS)))
+
+    def _transient(self):
+        return (number := self._number()) + (number in PERMANENT)
+
+    def _rows(self, count):
+        rng, numbers = self._rng, {self._number() for _ in range(count)}
+        return [
+            (*identity(one), rng.randrange(2 * NUMBERS), rng.randrange(TAGS), self._amount) for one in numbers
+        ]
+
+    def _source(self, rows):
+        return self._rng.choice(("VALUES {}", "SELECT * FROM (VALUES {})")).format(", ".join(map(repr, rows)))
+
+    def _read(self, table):
+        return self._select(table, self._number())
+
+    def _select(self, table, number):
+        sql = f"SELECT v FROM {table.name} WHERE {table.where(number)}"
+        return Generated(sql, is_right=lambda rows, _: (number in PERMANENT) <= len(rows) <= 1)
+
+    def _update(self, table, number, sets="", *, may_collide=False):
+        sql = f"UPDATE {table.name} SET v = v + {self._amount}{sets} WHERE {table.where(number)}"
+        return Generated(sql, self._amount, lambda _, count: (number in PERMANENT) <= count <= 1, may_collide)
+
+    def _increment(self, table):
+        return self._update(table, self._number())
+
+    def _change_key(self, table):
+        sets = ", id = {}, tenant = {}, url = {!r}".format(*identity(self._number()))
+        return self._update(table, self._transient(), sets, may_collide=True)
+
+    def _change_column(self, table):
+        sets = f", {self._rng.choice(('tag', 'code'))} = {self._rng.randrange(TAGS)}"
+        return self._update(table, self._number(), sets, may_collide=bool(table.unique))
+
+    def _increment_several(self, table):
+        first = self._number()
+        condition = f"id >= {first} AND id < {first + MOST_ROWS}"
+        return Generated(f"UPDATE {table.name} SET v = v + {self._amount} WHERE {condition}", self._amount)
+
+    def _inserting(self, sql, rows):
+        is_free = all(row[0] not in PERMANENT for row in rows)
+        return Generated(sql, self._amount, lambda _, count: is_free and count == len(rows), may_collide=True)
+
+    def _insert(self, table):
+        rows = self._rows(1)
+        return self._inserting(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows[0]}", rows)
+
+    def _load(self, table):
+        rows = self._rows(2)
+        if self._rng.random() < 0.7:
+            return self._inserting(f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)}", rows)
+        self._file.write_text("".join(",".join(map(str, row)) + "\n" for row in rows))
+        return self._inserting(f"COPY {table.name} ({COLUMNS}) FROM '{self._file}' (HEADER false)", rows)
+
+    def _upsert(self, table):
+        rows = self._rows(self._rng.randint(1, MOST_ROWS))
+        insert = f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)} ON CONFLICT"
+        if self._rng.random() < 0.25:
+            return Generated(f"{insert} DO NOTHING", self._amount)
+        sets = "v = v + excluded.v" + self._rng.choice(("", ", tag = excluded.tag"))
+        return self._writing_all(table, f"{insert} ({table.key}) DO UPDATE SET {sets}", rows)
+
+    def _merge(self, table):
+        rows = self._rows(MOST_ROWS)
+        sql = (
+            f"MERGE INTO {table.name} t USING ({self._source(rows)}) s({COLUMNS}) USING ({table.key})"
+            " WHEN MATCHED THEN UPDATE SET v = t.v + s.v WHEN NOT MATCHED THEN INSERT BY NAME"
+        )
+        return self._writing_all(table, sql, rows)
+
+    def _writing_all(self, table, sql, rows):
+        return Generated(sql, self._amount, lambda _, count: count == len(rows), bool(table.unique))
+
+    def _delete(self, table):
+        sql = f"DELETE FROM {table.name} WHERE {table.where(self._transient())} RETURNING v"
+        return Generated(sql, is_right=lambda rows, _: len(rows) <= 1)
+
+    def _delete_by_index(self, table):
+        tags = tuple(self._rng.sample(range(TAGS), 4))
+        return Generated(
+            f"DELETE FROM {table.name} WHERE tag IN {tags} AND id % {PERMANENT.step} > 0 RETURNING v"
+        )
+
+    def _compare_with_scan(self, table):
+        value = self._rng.randrange(TAGS)
+        condition = self._rng.choice((f"tag = {value}", f"code = {value}", table.where(self._number())))
+        query = f"SELECT count(*), sum(v) FROM {table.name} WHERE"
+        sql = f"{query} {condition} UNION ALL {query} coalesce({condition}, false)"
+        return Generated(sql, is_right=lambda rows, _: rows[0] == rows[1])
+
+    def _look_for_duplicates(self, table):
+        return Generated(table.duplicates(), is_right=lambda rows, _: not rows)
+
+
+def maintenance(rng):
+    """Returns statements that change no value, and can be repeated after a crash."""
+    name = rng.choice(TABLES).name
+    index = [f"DROP INDEX IF EXISTS {name}_tag", f"CREATE INDEX {name}_tag ON {name} (tag)"]
+    retyped = f"ALTER TABLE {name} ALTER tag TYPE {rng.choice(('INT', 'BIGINT'))}"
+    added = f"ALTER TABLE {name} ADD COLUMN IF NOT EXISTS extra INT DEFAULT 1"
+    ddl = (
+        index,
+        [index[0], retyped, index[1]],
+        [added, f"ALTER TABLE {name} DROP COLUMN extra"],
+        ["BEGIN", added, f"UPDATE {name} SET v = 0, tag = 0", "ROLLBACK"],
+    )
+    return rng.choice(([f"VACUUM {name}"], [f"VACUUM {name}"], ["CHECKPOINT"], rng.choice(ddl)))

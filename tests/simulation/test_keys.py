@@ -1,0 +1,32 @@
+"""Key maps and compaction lose nothing in simulations, and each fault that is planted in them is found."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from .events import Violation
+from .keys import Bug, Simulation
+
+pytestmark = pytest.mark.slow
+
+
+def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
+    counts: Counter[str] = Counter()
+    for seed in (1, 2):
+        simulation = Simulation(seed)
+        simulation.run()
+        counts += simulation.counts
+    wanted = ("moved rows", "refused duplicates", "statements during compaction", "yields")
+    assert min(counts[what] for what in wanted) > 0
+
+
+@pytest.mark.parametrize("bug", Bug)
+def test_a_planted_fault_is_found(bug: Bug) -> None:
+    def run_all() -> None:
+        for seed in range(1, 31):
+            Simulation(seed, bug).run()
+
+    with pytest.raises(Violation):
+        run_all()
