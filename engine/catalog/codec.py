@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
-from functools import cache
+from functools import cache, lru_cache
 from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
@@ -243,10 +243,16 @@ def table_to_json(table: Table) -> dict[str, Any]:
         **({"constraint_names": list(table.constraint_names)} if table.constraint_names else {}),
         **({"layout": table.layout} if table.layout else {}),
         **({"is_pinned": True} if table.is_pinned else {}),
-        **({"unique_keys": _to_json(table.unique_keys)} if table.unique_keys else {}),
-        **({"indexes": _to_json(table.indexes)} if table.indexes else {}),
+        **({"unique_keys": list(map(_key_to_json, table.unique_keys))} if table.unique_keys else {}),
+        **({"indexes": list(map(_key_to_json, table.indexes))} if table.indexes else {}),
         **({"has_bare_shards": True} if table.has_bare_shards else {}),
     }
+
+
+@lru_cache(maxsize=1 << 14)
+def _key_to_json(key: UniqueKey | TableIndex) -> Any:
+    """Return JSON that the caller must not modify. It is cached because each DDL statement saves all tables."""
+    return _to_json(key)
 
 
 def table_from_json(value: Any) -> Table:

@@ -226,6 +226,8 @@ def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[st
 
     Only the placements of its table count.
     """
+    if all(table.has_bare_shards for table in catalog.tables.values()):
+        return {}
     found = duck.rows(
         connection,
         "SELECT database_name, schema_name, table_name, index_name FROM system.main.duckdb_indexes()"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..catalog.definition import ForeignKey, Shape
+from ..catalog.model import Table
 from ..sql.names import check_spelling
 from ..storage import duck, shard
 from ..storage.shard import generated_columns
@@ -13,19 +14,23 @@ from .definitions import OF_TABLE
 from .states import as_values, has_states
 
 
-def shape_on(connection: duck.Connection, number: int, schema: str, name: str) -> Shape:
-    """The columns and keys of a table on shard `number` of the database. Raises as `read_shape`."""
-    return read_shape(connection, shard.alias(number), schema, name)
+def shape_on(connection: duck.Connection, table: Table) -> Shape:
+    """The columns and keys of a table on its first shard. Raises as `read_shape`."""
+    return read_shape(
+        connection, shard.alias(table.placements[0]), table.schema, table.name, is_bare=table.has_bare_shards
+    )
 
 
-def read_shape(connection: duck.Connection, database: str, schema: str, name: str) -> Shape:
+def read_shape(
+    connection: duck.Connection, database: str, schema: str, name: str, *, is_bare: bool = False
+) -> Shape:
     """The columns and keys that a table has in DuckDB. Raises NotSupportedError for names that are too much alike."""
     table = ".".join(map(quote_identifier, (database, schema, name)))
     described = duck.rows(connection, f"DESCRIBE {table}")
     constraints: list[tuple[Any, ...]] = []
-    # A temporary table has no foreign keys, and DESCRIBE marks the columns of the others. Looking into DuckDB's whole
-    # catalog takes longer than all the rest, the first time above all.
-    if database != "temp" or any(row[3] for row in described):
+    # A temporary or bare table has no foreign keys, and DESCRIBE marks the columns of the others. Looking into DuckDB's
+    # whole catalog takes longer than all the rest, the first time above all.
+    if (database != "temp" and not is_bare) or any(row[3] for row in described):
         constraints = duck.rows(
             connection,
             "SELECT constraint_type, constraint_column_names, referenced_table, referenced_column_names"

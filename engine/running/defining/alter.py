@@ -284,7 +284,7 @@ def keeps_type(table: Table, rest: list[Lexeme]) -> bool:
 
 def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] | None) -> Table:
     """The table with the columns, the primary key and the key's names that its first shard has now."""
-    shape = shape_on(connection, table.placements[0], table.schema, table.name)
+    shape = shape_on(connection, table)
     changed = with_columns(table, shape.columns, shape.primary_key, renamed)
     check_keys(shape, changed.strategy, None)
     return changed

@@ -109,7 +109,7 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
     if text is None:
         raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
     columns_sql = behind_name(text, "TABLE")
-    shape: Shape = shape_on(connection, table.placements[0], table.schema, table.name)
+    shape: Shape = shape_on(connection, table)
     indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)
     return Blueprint(
         table,

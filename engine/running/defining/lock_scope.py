@@ -47,7 +47,8 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
     if (transaction := context.connections.transactions.explicit) is not None:
         # Its rows are committed before the DDL, and a rollback restores these tables from copies.
         changed |= context.connections.transactions.definitions.written(transaction)
-    if changed & gateway.catalog.tables.keys():
+    tables = gateway.catalog.tables
+    if any(key in tables and not tables[key].has_bare_shards for key in changed):
         # DuckDB changes both ends of a foreign key of its own, which only tables of early releases have.
         with gateway.asking(about_rows=False) as connection:
             linked = linked_tables(connection)

@@ -40,6 +40,7 @@ from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
 from ...storage import duck
+from ...storage.operations import Operation
 from ...system_tables.protection import check_may_create_in
 from ...types import Parameters, quote_identifier
 from ..dml.job import Load
@@ -366,11 +367,14 @@ def _make(creation: Creation, table: Table) -> int | None:
     columns = full_type_names(gateway, on_shards(create.columns_sql))
     if creation.pattern is not None:
         columns = f"AS {creation.pattern}"
+    settings = connections.transactions.deviating()  # Replay must bind the expressions in the same way.
     with connections.transactions.atomic(table.homes) as writers:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]
             writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
-            writers[home].define(f"CREATE TABLE {shard_table(table, number)} {columns}")
+            sql = f"CREATE TABLE {shard_table(table, number)} {columns}"
+            duck.execute(writers[home].connection, sql)
+            writers[home].record(Operation(sql, settings=settings))
     if create.query is None:
         return None
     if not create.with_data:
