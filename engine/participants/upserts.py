@@ -52,11 +52,23 @@ def merge_sql(
     values = ", ".join(f"excluded.{name}" for name in columns)
     returning = f" RETURNING {resolution.returning}" if resolution.returning else ""
     clauses = f"{matched}WHEN NOT MATCHED THEN INSERT ({', '.join(columns)}) VALUES ({values}){returning}"
+    rest, new = f"ON {on} {without_schema(clauses, table.schema, table.name)}", "excluded"
+    if any(column.name.lower() == new for column in table.columns):
+        new = '"duckraft excluded"'
+        rest = _requalified(rest, new)
     return (
         f"{parts.prefix}MERGE INTO {user_table(table)} AS {quote_identifier(parts.alias or table.name)}"
-        f' USING (SELECT excluded FROM {rows} AS excluded) AS "duckraft new" ON {on}'
-        f" {without_schema(clauses, table.schema, table.name)}"
+        f' USING (SELECT {new} FROM {rows} AS {new}) AS "duckraft new" {rest}'
     )
+
+
+def _requalified(sql: str, name: str) -> str:
+    """Return a text with another name in place of the qualifier `excluded`."""
+    reader = Reader(sql)
+    for at, one in reversed(list(enumerate(reader.lexemes))):
+        if one.identifier.lower() == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
+            sql = sql[: one.start] + name + sql[one.end :]
+    return sql
 
 
 def same_key(
@@ -155,7 +167,7 @@ def _clauses(
     if len(keys) != 1:
         return (), resolution
     if do is None:
-        return keys, replace(resolution, sets=replacing(given, keys[0].columns))
+        return keys, replace(resolution, sets=replacing(given, keys[0].columns) or replacing(given, ()))
     where = reader.find(do, "WHERE", end=end) or end
     resolution = replace(resolution, sets=text(do + 3, where), condition=text(where + 1, end))
     is_whole = (

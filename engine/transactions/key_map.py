@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..catalog.model import Catalog, Definition, Table
-from ..errors import Error, ProgrammingError, invariant
+from ..errors import DataError, Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
 from ..types import quote_string
@@ -123,9 +123,16 @@ class TableMaps:
         )
         if is_due and not self._is_large:
             self._counted_at, self._asks = (owner.commits, owner.loads), 0
-            with suppress(ProgrammingError):  # DDL has just dropped the table.
-                self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}")
+            with suppress(ProgrammingError, DataError):  # DDL has dropped or changed the table.
+                self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}") and self._matches_catalog()
         return self._is_large
+
+    def _matches_catalog(self) -> bool:
+        """Return whether the shard has the keys' columns. During recovery, the catalog may be ahead of it."""
+        with self._owner.connect() as connection:
+            types = {row[0].lower(): row[1] for row in duck.rows(connection, f"DESCRIBE {self.name}")}
+        wanted = (one for key in self.keys for one in zip(key.columns, key.types, strict=True))
+        return "rowid" not in types and all(types.get(name, "") == kind for name, kind in wanted)
 
     @cached_property
     def is_collated(self) -> bool:
@@ -149,11 +156,12 @@ class TableMaps:
     @cached_property
     def has_generated_key(self) -> bool:
         """Whether a key names a generated column, and so may depend on any other."""
-        with self._owner.connect() as connection:
+        with suppress(ProgrammingError), self._owner.connect() as connection:
             generated = shard.generated_columns(
                 connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
             )
-        return self.uses([name.lower() for name in generated])
+            return self.uses([name.lower() for name in generated])
+        return True
 
     def current(self, key: MappedKey) -> KeyMap:
         """Return the map of a key with all rows that DuckDB has committed so far. The memtable is not included."""

@@ -16,10 +16,11 @@ from ..errors import Error, LogDamagedError
 from ..storage import duck, settings, shard
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
-from ..storage.operations import Operation, apply, joined, of_commit
+from ..storage.operations import Operation, joined, of_commit
 from ..testing import crashpoints
 from . import records
 from .expression_indexes import ExpressionIndex, indexes_refusing
+from .keyed_writes import KeyedWrites
 from .local_wal import LocalWal, unlisted_shard
 from .store import ShardStore
 
@@ -159,19 +160,21 @@ class _Replay:
 
     def _commit(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> None:
         try:
-            self._run(batch, without)
-            duck.execute(self._connection, "COMMIT")
+            with self._run(batch, without).committing():
+                duck.execute(self._connection, "COMMIT")
         except Error:
             self._roll_back()
             raise
         self._store.applied = batch[-1].sequence
 
-    def _run(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> None:
-        """without: indexes that are not created."""
-        duck.execute(self._connection, "BEGIN")
+    def _run(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> KeyedWrites:
+        """Begin a transaction with these commits. without: indexes that are not created."""
+        keyed = KeyedWrites(self._store.key_maps, self._connection)
+        keyed.begin()
         for operation in joined(self._operations(batch)):
             if not any(index.is_defined_by(operation.sql) for index in without):
-                apply(self._connection, operation)
+                keyed.apply(operation)
+        return keyed
 
     def _operations(self, batch: Sequence[Commit]) -> Iterator[Operation]:
         for commit in batch:

@@ -20,7 +20,7 @@ from ..storage.error_monitor import error_monitor
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, decode, encode, joined
 from ..storage.row_writes import unmarked
-from ..storage.settings import Settings, deviating
+from ..storage.settings import Settings
 from ..types import Parameters
 from .keyed_writes import KeyedWrites
 from .staged_writes import roll_back_and_close
@@ -103,11 +103,6 @@ class ShardWriter:
         connection = duck.execute(self.connection, sql, parameters)
         self.record(Operation(sql, parameters))
         return connection
-
-    def define(self, sql: str) -> None:
-        """As `execute`, for DDL with expressions: it is recorded with the settings by which they were bound."""
-        duck.execute(self.connection, sql)
-        self.record(Operation(sql, settings=deviating(self.connection) if self.recording else ()))
 
     def record(self, operation: Operation) -> None:
         """Note what was run on the connection. Raises errors.Error if the log cannot take it."""

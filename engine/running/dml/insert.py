@@ -114,7 +114,23 @@ def _insert(
             check_listed(gateway, connections, sql, parameters)
         return result
     check_parameters(sql, parameters)
-    connection = connections.gateway
+    return _load(gateway, connections, table, sql, parts, parameters, locked)
+
+
+def _load(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    sql: str,
+    parts: InsertParts,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
+    """Run an INSERT whose rows are computed at the gateway."""
+    connection, participant = connections.gateway, participant_of(gateway, connections, table)
+    must_differ = connections.refuses_repeated_keys and parts.updates_several
+    is_staged = connections.transactions.keys.on_staged is not None
+    is_batch = locked is not None and locked.is_batch
     connections.transactions.show_own(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
     # A producer repeats one text. Unless stars take its columns from elsewhere, one check of it is enough.

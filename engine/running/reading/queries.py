@@ -11,6 +11,7 @@ from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway import listing
 from ...gateway.composed import at_position
 from ...gateway.connections.reach import reached
+from ...gateway.described_keys import with_key_marks
 from ...planner.tier import Tier
 from ...results.opening import Always, Opening
 from ...results.result import Result
@@ -51,6 +52,8 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     fill_system_tables(context.gateway, sql)
     connection = context.connections.gateway
     listed = listing.listing_sql(context.gateway, sql)
+    if listed is None and not context.temporaries:
+        listed = with_key_marks(context.gateway, context.connections, sql, parameters)
     if listed is not None:
         return stream(context, connection, listed, parameters)
     if not context.gateway.catalog.tables:

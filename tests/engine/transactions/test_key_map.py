@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+
 import duckdb
 import pytest
 
@@ -139,6 +141,41 @@ def test_rowids_that_a_checkpoint_frees_are_covered_again(tmp_path):
             session.execute(sql)
         assert rows(session, "SELECT id FROM t WHERE tag = '-7'") == [(-7,)]
         assert error_of(session, "INSERT INTO t (id) SELECT -7").sqlstate == "23505"
+
+
+def test_recovery_uses_a_map_only_if_the_shard_has_the_catalogs_types(tmp_path, lookups):
+    with Database.open(tmp_path / "live") as database:
+        session = database.session()
+        for sql in (
+            "CREATE TABLE t (id INT PRIMARY KEY, tag INT, v INT) SHARDS 1",
+            "CREATE TABLE u (id INT PRIMARY KEY, tag INT, v INT) SHARDS 1",
+            *(f"INSERT INTO {name} SELECT i, i, 0 FROM range(50) r(i)" for name in "tu"),
+            "CHECKPOINT",
+            "UPDATE u SET v = abs(-1) WHERE id = 9",
+            "UPDATE t SET v = 1 WHERE tag = '07'",
+            "ALTER TABLE t DROP tag",
+            "ALTER TABLE t ADD tag VARCHAR",
+            "CREATE INDEX by_tag ON t (tag)",
+        ):
+            session.execute(sql)
+        shutil.copytree(tmp_path / "live", tmp_path / "crashed")
+    lookups.clear()
+    with Database.open(tmp_path / "crashed") as database:
+        assert {tuple(one.rowids) for one in lookups} == {(9,)}
+        assert rows(database.session(), "SELECT t.id, u.id FROM t JOIN u USING (v) WHERE v = 1") == [(7, 9)]
+
+
+@pytest.mark.sql
+def test_upserts_that_name_only_the_key_or_a_column_called_excluded(session):
+    check_like_duckdb(
+        session,
+        [
+            "CREATE TABLE t (id INT PRIMARY KEY, excluded INT)",
+            "INSERT OR REPLACE INTO t VALUES (1, 2), (2, 2)",
+            "INSERT INTO t VALUES (1, 5) ON CONFLICT DO UPDATE SET excluded = t.excluded + excluded.excluded",
+            "INSERT OR REPLACE INTO t (id) VALUES (1) RETURNING *",
+        ],
+    )
 
 
 @pytest.mark.parametrize(
