@@ -36,6 +36,8 @@ log = logging.getLogger("duckraft.jobs")
 
 BATCH_ROWS = 20_000
 """Of a DELETE, which keeps the table's other writers waiting."""
+_MOST_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
+"""While a TTL is behind, a batch that has taken less doubles the next, since finding the oldest rows costs the most."""
 _REST = 3
 """After a batch, a TTL job rests so many times as long as the batch took."""
 _TTL_SHARE = 0.1
@@ -62,6 +64,7 @@ class Jobs:
         self._thread: threading.Thread | None = None
         self._session: PrimarySession | None = None
         self._due_s: dict[tuple[_Key, TableOptions], float] = {}
+        self._doublings: dict[_Key, int] = {}
         self._statuses = gateway.job_statuses
         self._cleaned_version = -1
         close_at_exit(self)
@@ -138,8 +141,10 @@ class Jobs:
         began_at, began_s = time.time(), time.monotonic()
         status, wait_s = self._statuses.get(key, JobStatus()), _period_s(options)
         is_compaction = options.is_incremental or not options.settings
+        doublings = self._doublings.pop(key, 0)
+        batch_rows = BATCH_ROWS << doublings
         try:
-            rows = self._maintain(key, options) if is_compaction else self._change(key, options)
+            rows = self._maintain(key, options) if is_compaction else self._change(key, options, batch_rows)
         except Exception as error:  # A bug must show in the status, rather than end all jobs.
             failure = as_error(error)
             # A compaction reads with a superuser's privileges, and such messages quote values.
@@ -157,9 +162,13 @@ class Jobs:
             return wait_s if rows else _IDLE_COMPACTION_S
         if not options.ttl:
             return max(wait_s - took_s, _WAIT_MIN_S)
-        return _REST * took_s if rows >= BATCH_ROWS else max(wait_s, _REST * took_s)
+        if rows >= batch_rows:
+            doublings, wait_s = doublings + (1 if took_s < _QUICK_BATCH_S else -1), 0
+        if rows >= BATCH_ROWS:
+            self._doublings[key] = min(max(doublings, 0), _MOST_DOUBLINGS)
+        return max(wait_s, _REST * took_s)
 
-    def _change(self, key: _Key, options: TableOptions) -> int | None:
+    def _change(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
         """Run a TTL or a refresh; its rows, or None if the table is gone."""
         gateway = self._gateway
         table = gateway.catalog.listed_table(*key)
@@ -170,7 +179,7 @@ class Jobs:
         with closing(gateway.open_session(client)) as session:
             self._session = session
             session.execute("BEGIN")
-            rows = _expire(session, table, zoned) if options.ttl else _refresh(session, table)
+            rows = _expire(session, table, zoned, batch_rows) if options.ttl else _refresh(session, table)
             # The statements may have waited for DDL, and then met another table under its name.
             if committed_options(gateway.catalog).get(key) != options:
                 return None
@@ -221,7 +230,7 @@ def _refresh(session: PrimarySession, table: Table) -> int:
     return session.execute(f"REFRESH MATERIALIZED VIEW {user_table(table)}").rowcount
 
 
-def _expire(session: PrimarySession, table: Table, options: TableOptions) -> int:
+def _expire(session: PrimarySession, table: Table, options: TableOptions, batch_rows: int) -> int:
     """Delete a batch of the oldest expired rows, and all that are as old as the last of them; how many."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
     kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
@@ -229,7 +238,7 @@ def _expire(session: PrimarySession, table: Table, options: TableOptions) -> int
     if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
         local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)
         cutoff = f"CAST(least({local}) AS {kind})"
-    oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {BATCH_ROWS}"
+    oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {batch_rows}"
     ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
     if last is None:
         return 0

@@ -48,6 +48,16 @@ def test_expired_rows_are_deleted_and_no_others(session, kind):
 
 
 @pytest.mark.internals
+def test_batches_grow_while_a_ttl_is_behind(session, monkeypatch):
+    deleted, expire = [], jobs._expire
+    monkeypatch.setattr(jobs, "_QUICK_BATCH_S", 60)
+    monkeypatch.setattr(jobs, "_expire", lambda *given: deleted.append(expire(*given)) or deleted[-1])
+    rows(session, TABLE.format("DATE"), ROWS.replace("range(10)", "range(20)"), TTL)
+    until(lambda: sum(deleted) == 15)
+    assert list(filter(None, deleted)) == [2, 4, 8, 1]
+
+
+@pytest.mark.internals
 @pytest.mark.parametrize("zones", [("UTC", "Asia/Tokyo"), ("Asia/Tokyo", "America/Lima", "UTC")])
 def test_another_time_zone_makes_no_row_expire_early(tmp_path, zones):
     """The server has each zone in turn, with a restart before the last, and gets rows of 22 and of 60 hours."""
