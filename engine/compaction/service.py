@@ -140,7 +140,8 @@ class Compactor:
             interruption.check()
             if vacuumed is not None:
                 return table.key in vacuumed
-            return table.stored_rows >= AUTOMATIC.small_groups and not self._closing.is_set()
+            is_tiny = table.stored_rows < AUTOMATIC.small_groups
+            return not (is_tiny or steps.is_resharded(table.name) or self._closing.is_set())
 
         steps = ShardSteps(self._transactions, store)
         round_ = Round(store, steps, AUTOMATIC if vacuumed is None else EAGER, history)

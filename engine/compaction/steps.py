@@ -53,9 +53,18 @@ class ShardSteps:
                 count = _begin_move(connection, table, step)
                 with shared.memory.reserve(), shared.gate.committing(), shared.watches.unchanged():
                     self._check()
+                    _require(not self.is_resharded(table))
                     with interruption.undisturbed(), store.key_maps.committing():
                         duck.execute(connection, "COMMIT")
         return count
+
+    def is_resharded(self, table: str) -> bool:
+        """Return whether resharding, whose cursor is a rowid, may be reading a table. Some tasks name no tables."""
+        number = self._store.number
+        return any(
+            not watch.tables or table.lower() in (shard.qualified(number, *key) for key in watch.tables)
+            for watch in self._transactions.watches.all
+        )
 
     def free(self, wait: Wait) -> None:
         """Write a checkpoint that frees the row groups without live rows.
@@ -98,10 +107,10 @@ class ShardSteps:
             yield
 
     def _check(self) -> None:
-        """Yield to a copy of the file, to a large prepared load, and to resharding, whose cursor is a rowid."""
+        """Yield to a copy of the file, and to a large prepared load."""
         shared = self._transactions
         self._store.check()
-        _require(not (self._store.is_being_copied or shared.staged.defers_checkpoint() or shared.watches.all))
+        _require(not (self._store.is_being_copied or shared.staged.defers_checkpoint()))
 
     def _mark(self) -> None:
         """Replace the shard's identity row. DuckDB keeps the old version for as long as an older snapshot is open."""

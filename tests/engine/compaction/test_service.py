@@ -11,6 +11,8 @@ from duckraft.engine.compaction import service
 from duckraft.engine.compaction.service import Compactor
 from duckraft.engine.database import Database
 from tests.engine.gateway.support import error_of, rows
+from tests.engine.legacy_tables import legacy_tables
+from tests.engine.replication.in_process import Members, others
 from tests.engine.running.support import until
 
 
@@ -90,13 +92,52 @@ def test_a_prepared_transaction_commits_after_its_rows_have_moved(on_disk):
     assert rows(session, "SELECT sum(v), min(rowid) FROM t") == [(50, 100)]
 
 
+def test_neither_the_wal_nor_a_trigger_sees_it(on_disk):
+    session, log = thin_out(on_disk.session()), on_disk.gateway.transactions.stores[0].log
+    session.execute("CREATE TABLE seen (n INT)")
+    session.execute("CREATE TRIGGER noting AFTER DELETE ON t FOR EACH STATEMENT INSERT INTO seen VALUES (1)")
+    before = log.last_sequence
+    session.execute("VACUUM t")
+    assert (stored(on_disk), log.last_sequence, rows(session, "FROM seen")) == ((50, 1), before, [])
+
+
+def test_a_table_with_a_duckdb_index_is_compacted(on_disk):
+    with legacy_tables():
+        session = thin_out(on_disk.session())
+    session.execute("VACUUM t")
+    assert stored(on_disk) == (50, 1)
+    assert error_of(session, "INSERT INTO t VALUES (2, 0)").sqlstate == "23505"
+
+
+@pytest.mark.slow
+def test_a_replica_compacts_for_itself_while_it_replays(tmp_path, monkeypatch):
+    monkeypatch.setattr(service, "PERIOD_S", 0.05)
+    with Members(tmp_path, count=2, shards=1) as members:
+        primary, updates = members.primary(), []
+        (replica,) = others(members, primary)
+        thin_out(primary.database.session(), count=100_000)
+
+        def is_compacted():
+            updates.append(primary.run("UPDATE t SET v = v + 1 WHERE id < 3"))
+            return stored(replica.database) == (50_000, 1)
+
+        replica.caught_up()
+        until(is_compacted)
+        replica = members.crash(replica.number)
+        members.primary()
+        replica.caught_up()
+        assert replica.run("SELECT count(*), sum(v) FROM t") == [(50_000, 2 * len(updates))]
+
+
 def test_no_row_moves_during_resharding_or_a_backup(on_disk):
     session, transactions = thin_out(on_disk.session()), on_disk.gateway.transactions
     with transactions.stores[0].without_checkpoints():
         session.execute("VACUUM t")
-    transactions.watches.begin({})
-    session.execute("VACUUM t")
-    assert rows(session, "SELECT min(rowid) FROM t") == [(0,)]
+    for tables, first in (({}, 0), ({("main", "t"): 0}, 0), ({("main", "other"): 0}, 100)):
+        transactions.watches.begin(tables)
+        session.execute("VACUUM t")
+        assert rows(session, "SELECT min(rowid) FROM t") == [(first,)]
+        transactions.watches.end()
 
 
 def test_rows_stay_that_pass_their_check_only_in_the_writers_time_zone(on_disk):
