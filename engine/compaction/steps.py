@@ -13,6 +13,7 @@ from contextlib import contextmanager
 
 from ..errors import IntegrityError, invariant
 from ..storage import duck, interruption, shard
+from ..storage.table_info import generated_columns
 from ..transactions.store import ShardStore
 from ..transactions.transactions import Transactions
 from ..types import quote_identifier
@@ -144,7 +145,7 @@ def _begin_move(connection: duck.Connection, table: str, step: Step) -> int:
     """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
     duck.execute(connection, "BEGIN")
     described = duck.rows(connection, f"DESCRIBE {table}")
-    generated = shard.generated_columns(connection, table, described)
+    generated = generated_columns(connection, table, described)
     aliases = {name: f"c{at}" for at, (name, *_) in enumerate(described)}
     stored = [name for name in aliases if name not in generated]
     ranges = " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in step)

@@ -18,7 +18,7 @@ from ..shards.elsewhere import defining_table
 from ..shards.states import has_states
 from ..sql.sequences import at_gateway, draws
 from ..storage import duck
-from ..storage.shard import generated_columns
+from ..storage.table_info import generated_columns
 from ..types import Column, quote_identifier
 from .gateway import Gateway
 

@@ -14,7 +14,7 @@ from ..lazy import dataclass
 from ..sql.constraints import index_clause, indexed_columns
 from ..sql.lexer import significant
 from ..storage import duck, shard
-from ..storage.shard import generated_columns
+from ..storage.table_info import generated_columns
 from ..transactions.writer import ShardWriter
 from ..types import quote_string
 from .elsewhere import DATABASE

@@ -8,7 +8,7 @@ from ..catalog.definition import ForeignKey, Shape
 from ..catalog.model import Table
 from ..sql.names import check_spelling
 from ..storage import duck, shard
-from ..storage.shard import generated_columns
+from ..storage.table_info import generated_columns
 from ..types import Column, quote_identifier
 from .definitions import OF_TABLE
 from .states import as_values, has_states

@@ -11,10 +11,8 @@ Leaves to others: which tables a shard holds (`catalog`), the lock on the direct
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 from ..errors import CatalogFileError, DirectoryInUseError, Error, MissingShardFileError, invariant
 from ..types import quote_identifier, quote_string
@@ -118,20 +116,6 @@ def last_change(connection: duck.Connection, number: int) -> int:
         return 0
     last: int = duck.rows(connection, f"SELECT last FROM {alias(number)}.duckraft.changes")[0][0]
     return last
-
-
-def generated_columns(
-    connection: duck.Connection, table: str, described: Sequence[tuple[Any, ...]]
-) -> dict[str, str]:
-    """The expressions of generated columns: DuckDB lists them as defaults in one place and not in the other."""
-    without = {row[0] for row in described if row[4] is None}
-    # duckdb_columns() would go through the columns of all tables.
-    listed = duck.rows(
-        connection,
-        "SELECT name, dflt_value FROM system.main.pragma_table_info(?) WHERE dflt_value IS NOT NULL",
-        [table],
-    )
-    return {name: expression for name, expression in listed if name in without}
 
 
 def discard(connection: duck.Connection, number: int, path: Path | None) -> None:

@@ -30,6 +30,7 @@ from ..catalog.model import Catalog, Definition, Table
 from ..errors import DataError, Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
+from ..storage.table_info import generated_columns
 from ..types import quote_string
 from .mapped_keys import MappedKey, hashed_rows, mapped_keys
 from .write_set import TableKey
@@ -157,7 +158,7 @@ class TableMaps:
     def has_generated_key(self) -> bool:
         """Whether a key names a generated column, and so may depend on any other."""
         with suppress(ProgrammingError), self._owner.connect() as connection:
-            generated = shard.generated_columns(
+            generated = generated_columns(
                 connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
             )
             return self.uses([name.lower() for name in generated])

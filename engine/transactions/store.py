@@ -19,7 +19,6 @@ from pathlib import Path
 from ..catalog.model import REFERENCE_SHARD, Catalog
 from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, interruption, shard
-from ..storage.connection_pool import ConnectionPool
 from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
@@ -27,6 +26,7 @@ from ..testing import crashpoints
 from ..types import Parameters
 from .commit import ShardMutex
 from .commit_log import CommitLog
+from .connection_pool import ConnectionPool
 from .failures import REOPEN
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites

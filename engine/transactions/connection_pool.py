@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from . import duck, settings, shard
+from ..storage import duck, settings, shard
 
 
 class ConnectionPool:
