@@ -1,7 +1,7 @@
 """A rolling upgrade from an earlier revision, as `docs/install.md` describes it, while a bank's clients use all nodes.
 
 The nodes find the program by a link, which is then pointed at this revision. A revision without RESTART CLUSTER is
-upgraded by hand.
+upgraded by hand. Finally REWRITE converts the tables, still under load.
 """
 
 from __future__ import annotations
@@ -56,6 +56,7 @@ def upgrade(revision, nodes):
         running.enter_context(patch.object(sys, "path", [str(installed), *sys.path]))
         operator = running.enter_context(operated(data, nodes, crashes=False, failure_timeout="3s"))
         cluster = operator.cluster
+        cluster["n1"].ask("CREATE TABLE currency (code VARCHAR PRIMARY KEY) REFERENCE")
         with Bank(cluster) as bank:
             installed.unlink()
             installed.symlink_to(Path(__file__).parents[2] / _IMPORT_ROOT)
@@ -65,6 +66,10 @@ def upgrade(revision, nodes):
                 primary = cluster.primary()
                 for node in sorted(cluster.nodes.values(), key=lambda one: one is primary):
                     _upgrade(cluster, node)
+            rewritten = [f"{row[1]} ({row[2]})" for row in cluster["n1"].ask("REWRITE")]
+            if left := cluster["n1"].ask("REWRITE CHECK"):
+                raise click.ClickException(f"tables were not rewritten: {left}")
+            click.echo(f"rewritten: {'; '.join(rewritten) or 'nothing'}")
             seen = bank.take()
         if wrong := bank.wrong() + cluster.bugs():
             raise click.ClickException("; ".join(wrong))
