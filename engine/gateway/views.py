@@ -20,6 +20,7 @@ from ..shards.binding import rows_name, view_name, view_sql
 from ..shards.declarations import local_constraints
 from ..shards.definitions import texts_of
 from ..storage import duck
+from ..storage.error_monitor import OUT_OF_MEMORY
 from ..types import quote_identifier, quote_string
 from . import shown_triggers
 from .fixed_names import KnownNames, Mentioning, fixed, mentioning
@@ -83,10 +84,17 @@ class GatewayViews:
 
     def _show(self, table: Table, text: str | None) -> None:
         """Use one transaction, so that no list shows the table without its keys. Closing rolls it back."""
-        with closing(duck.cursor(self._instance)) as connection:
-            duck.execute(
-                connection, ";".join(["BEGIN", *view_sql(table), *self._keys_sql(table, text), "COMMIT"])
-            )
+        statements = [*view_sql(table), *self._keys_sql(table, text)]
+        try:
+            with closing(duck.cursor(self._instance)) as connection:
+                duck.execute(connection, ";".join(["BEGIN", *statements, "COMMIT"]))
+        except Error as error:
+            if error.sqlstate != OUT_OF_MEMORY:
+                raise
+            for (
+                sql
+            ) in statements:  # The DDL has committed, and only this connection may exceed the memory limit.
+                duck.execute(self._instance, sql)
 
     def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:
         """Return the statements after which the lists (`user_catalog.py`) have a table's keys and indexes."""

@@ -201,7 +201,8 @@ def _alter_shards(
             changed = with_keys_in_place(gateway, connection, changed)
         if not set(table.columns) <= set(changed.columns):
             changed = with_indexes_rebound(gateway, changed, renamed)
-        changed = keys.after(gateway, connections, changed, writers)
+        retyped = keys.retyped or _retyped_column(table, changed)
+        changed = replace(keys, retyped=retyped).after(gateway, connections, changed, writers)
         catalog = catalog.with_table(changed)
         return catalog if renamed is None else with_column_renamed(catalog, changed, *renamed)
 
@@ -220,6 +221,14 @@ def _alter_shards(
         rebuild=lambda: rebuilt(gateway, table, sql, rest),
     )
     gateway.views.show_since(before)
+
+
+def _retyped_column(before: Table, after: Table) -> str | None:
+    """Return the folded name of a column whose type has changed, as a struct's does when it loses a field."""
+    types = {one.name: one.type for one in before.columns}
+    return next(
+        (one.name.lower() for one in after.columns if types.get(one.name, one.type) != one.type), None
+    )
 
 
 def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed:

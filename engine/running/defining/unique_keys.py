@@ -15,7 +15,7 @@ from itertools import count
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.composed import at_position
+from ...gateway.composed import at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...shards.definitions import default_name, nullable_columns
 from ...sql.constraints import IndexClause, UniqueClause, with_columns
@@ -24,6 +24,8 @@ from ...storage import duck
 from ...types import quote_identifier
 from ..dml.volatility import unsteady_call
 from .local_keys import local_key, spelled
+
+_SCRATCH = "__duckraft_keyed"
 
 
 def is_kept(table: Table, clause: UniqueClause) -> bool:
@@ -81,8 +83,13 @@ def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause)
 def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
     """Raise what DuckDB says to an index of these parts, and of the condition as one more."""
     parts = ", ".join([*clause.parts, f"({clause.condition} AND true)"] if clause.condition else clause.parts)
-    with at_position(None), empty_copy(gateway, table) as connection:
-        duck.execute(connection, f"CREATE INDEX trial ON {quote_identifier(table.name)} ({parts})")
+    # The catalog keeps these texts as they are, so they must not depend on the table's name.
+    with (
+        at_position(None),
+        shown_as(_SCRATCH, table.name),
+        empty_copy(gateway, replace(table, name=_SCRATCH)) as own,
+    ):
+        duck.execute(own, f"CREATE INDEX trial ON {_SCRATCH} ({parts})")
 
 
 def free_name(table: Table, given: str | None, usual: str, taken: Collection[str] = ()) -> str:

@@ -76,3 +76,28 @@ def test_tables_are_legacy_until_every_node_was_seen_upgraded(home):
         if not is_bare:
             error = refused(session, "REWRITE")
             assert (error.sqlstate, error.detail[-5:]) == ("55000", ": n3.")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", ["ON ALL NODES", "ON GROUPS (east, west)"])
+def test_what_depends_on_a_table_survives(home, place):
+    session = home.session()
+    with legacy_tables():
+        for sql in (
+            "CREATE SEQUENCE s",
+            "CREATE TYPE mood AS ENUM ('low', 'high')",
+            f"CREATE TABLE p (id INT DEFAULT nextval('s') CONSTRAINT pk PRIMARY KEY, m mood) REFERENCE {place}",
+            f"CREATE TABLE t (id INT PRIMARY KEY, p INT REFERENCES p) {place}",
+            "INSERT INTO p (m) VALUES ('low')",
+            "INSERT INTO t VALUES (1, 1)",
+            "CREATE INCREMENTAL MATERIALIZED VIEW v AS SELECT p, count(*) AS n FROM t GROUP BY p",
+        ):
+            session.execute(sql)
+    session.execute("REWRITE")
+    assert rows(session, "REWRITE CHECK") == []
+    assert rows(session, "INSERT INTO p (m) VALUES ('high') RETURNING id") == [(2,)]
+    assert refused(session, "INSERT INTO p VALUES (1, 'low')").violated.constraint == "pk"
+    assert refused(session, "INSERT INTO t VALUES (2, 9)").sqlstate == "23503"
+    session.execute("INSERT INTO t VALUES (2, 1)")
+    session.execute("REFRESH MATERIALIZED VIEW v")
+    assert rows(session, "FROM v") == [(1, 2)]
