@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from unittest.mock import patch
 
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.store import encode
 from duckraft.engine.gateway import table_format
 
 
 def legacy_tables() -> AbstractContextManager[object]:
     """Return a context in which the databases of this process create legacy tables. It also works as a decorator."""
     return patch.object(table_format, "allows_bare_shards", lambda _: False)
+
+
+def format_without_tables(catalog: Catalog) -> int:
+    """Return the format that the rest of a catalog needs, since the keys of new tables need the newest."""
+    return int(json.loads(encode(replace(catalog, tables={})))["format"])

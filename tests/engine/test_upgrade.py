@@ -18,6 +18,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import CatalogFileError
 
 from .damage import ROOT, make, refusal, values, values_in
+from .legacy_tables import legacy_tables
 
 pytestmark = pytest.mark.slow
 
@@ -100,7 +101,8 @@ def path(tmp_path: Path) -> Path:
     """A directory as the old version leaves it when it is killed."""
 
     path = tmp_path / "db"
-    make(path)
+    with legacy_tables():
+        make(path)
     shutil.rmtree(path / "logs")
     for file in (path / "shards").iterdir():
         with duckdb.connect() as instance:

@@ -9,6 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.restore import restore
 from duckraft.engine.services.sessions import Client
+from tests.engine.legacy_tables import format_without_tables
 
 pytestmark = pytest.mark.sql
 
@@ -213,7 +214,7 @@ def test_it_survives_reopening_resharding_a_restore_and_a_dump(tmp_path):
             sql for (sql,) in rows(session, "SELECT sql FROM duckraft.definitions ORDER BY position")
         ]
     (store := CatalogStore(tmp_path / "db")).load()
-    assert store.format == FORMAT_WITH_OPTIONS
+    assert format_without_tables(store.load()) == FORMAT_WITH_OPTIONS
     restore(tmp_path / "archive", tmp_path / "copy")
     for name in ("db", "copy"):
         with Database.open(tmp_path / name) as database:

@@ -16,6 +16,7 @@ from duckraft.engine.restore import restore
 from duckraft.engine.services.sessions import Client
 from duckraft.engine.types import quote_string
 from duckraft.proxy.node.repeating import until
+from tests.engine.legacy_tables import format_without_tables
 
 from .publisher import PATIENCE_S, Mirror
 
@@ -236,7 +237,7 @@ def test_it_resumes_in_a_reopened_database_but_not_in_a_restored_one(publisher, 
         mirror.wait()
         database.backups.back_up()
     (store := CatalogStore(tmp_path / "db")).load()
-    assert store.format == FORMAT_WITH_SUBSCRIPTIONS
+    assert format_without_tables(store.load()) == FORMAT_WITH_SUBSCRIPTIONS
     publisher.run("INSERT INTO t VALUES (2, 2)")
     restore(tmp_path / "archive", tmp_path / "copy")
     with Database.open(tmp_path / "copy") as database:

@@ -83,3 +83,17 @@ def test_a_silent_or_older_node_is_not_known_to_replay_newer_operations() -> Non
     del told["operations_version"]
     receive[0](2, json.dumps(told).encode())
     assert [reports.all_replay(numbers, 3) for numbers in ([1], [1, 2], [1, 3])] == [True, False, False]
+
+
+def test_a_node_of_an_earlier_release_differs_from_one_that_has_not_reported(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("duckraft.proxy.node.reports._FIRST_REPORT_S", 0.0)
+    receive: list[Callable[[int, bytes], None]] = []
+    links: Any = SimpleNamespace(on_message=lambda _, handler: receive.append(handler))
+    reports = Reports(links, lambda: pytest.fail("nobody has asked"))
+    report = {**asdict(heard(is_primary=False, term=4).report), "clock": 0.0, "catalog_format": 15}
+    receive[0](2, json.dumps(report).encode())
+    del report["catalog_format"]
+    receive[0](3, json.dumps(report).encode())
+    assert reports.catalog_formats({2, 3, 4}) == {2: 15, 3: 0, 4: None}

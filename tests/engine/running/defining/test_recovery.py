@@ -37,7 +37,7 @@ NEXT = "SELECT nextval('s') > 9"
 OF_S = ["SELECT count(*) FROM s.u"]
 INDEXED = [*FILLED, "CREATE INDEX i ON t (v)"]
 INDEXES = [
-    "SELECT index_name, count(*) FROM system.main.duckdb_indexes() GROUP BY ALL",
+    "SELECT index_name, count(*) FROM duckdb_indexes() GROUP BY ALL",
     "SELECT count(*) FROM t WHERE v = 2",
 ]
 NUMBERED = [
@@ -74,8 +74,8 @@ def outcomes(folder: Path, before: list[str], statement: str, check: list[str]) 
         (FILLED, "ALTER TABLE t ALTER v TYPE INT USING v + 1", ["SELECT sum(v) FROM t"], [[[50]]], [[[100]]]),
         (FILLED, "ALTER TABLE t RENAME TO u", [*COUNT, "SELECT sum(v) FROM u"], [[[50]], "42P01"], ["42P01", [[50]]]),
         (FILLED, "ALTER TABLE t RENAME k TO key", ["SELECT count(*) FROM t WHERE key = 7"], ["42703"], [[[1]]]),
-        (FILLED, "CREATE UNIQUE INDEX i ON t (k)", INDEXES, [[], [[0]]], [[["i", 2]], [[0]]]),
-        (INDEXED, "DROP INDEX i", INDEXES, [[["i", 2]], [[0]]], [[], [[0]]]),
+        (FILLED, "CREATE UNIQUE INDEX i ON t (k)", INDEXES, [[], [[0]]], [[["i", 1]], [[0]]]),
+        (INDEXED, "DROP INDEX i", INDEXES, [[["i", 1]], [[0]]], [[], [[0]]]),
         (INDEXED, "COMMENT ON INDEX i IS 'x'", ["SELECT comment FROM duckdb_indexes()"], [[[None]]], [[["x"]]]),
         (VIEWED, "ALTER VIEW w RENAME TO x", ["SELECT count(*) FROM x"], ["42P01"], [[[50]]]),
         (FILLED, "CREATE TYPE e AS ENUM (SELECT 'x' || v FROM t)", OF_E, ["42704"], [[[["x1"]]]]),

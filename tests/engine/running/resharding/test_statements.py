@@ -302,7 +302,7 @@ def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypat
         session.execute("ALTER TABLE t RENAME TO parent")
         session.execute("ALTER TABLE child ADD UNIQUE (t, id) DEFERRABLE")
     session.execute("WAIT FOR TASK 1")
-    assert len(database.catalog.table("main", "child").unique_keys) == 1
+    assert len(database.catalog.table("main", "child").global_keys) == 1
     session.execute("ALTER TABLE parent ADD UNIQUE (s)")
     session.execute("ALTER TABLE parent SHARD BY RANGE (id) (VALUES LESS THAN (20), MAXVALUE)")
     assert refused(session, "INSERT INTO parent VALUES (-1, 0, 'x999')").sqlstate == "23505"

@@ -9,6 +9,7 @@ import pytest
 
 from duckraft.engine.running.distributed.remote import RemoteParticipant
 from tests.engine.gateway.support import error_of
+from tests.engine.legacy_tables import legacy_tables
 
 
 @pytest.mark.quick_cases(1)
@@ -27,7 +28,8 @@ from tests.engine.gateway.support import error_of
 def test_a_write_that_ddl_overtakes_is_planned_again(
     home, session, monkeypatch, tmp_path, ddl, write, sqlstate
 ):
-    session.execute("CREATE TABLE here (id BIGINT PRIMARY KEY)")
+    with legacy_tables():  # Otherwise its key would determine the catalog's format.
+        session.execute("CREATE TABLE here (id BIGINT PRIMARY KEY)")
     session.execute("INSERT INTO here VALUES (1)")
     execute = RemoteParticipant.execute
 
