@@ -91,7 +91,7 @@ def test_a_kill_at_any_step_leaves_the_old_or_the_new(
     tmp_path: Path, before: list[str], statement: str, check: list[str], old: list[Any], new: list[Any]
 ) -> None:
     found = outcomes(tmp_path, before, statement, check)
-    assert len(found) > 3
+    assert len(found) > (2 if statement.startswith("DROP INDEX") else 3)  # That only saves the catalog.
     assert found[0] == old
     assert found[-1] == new
     assert [answer for answer in found if answer not in (old, new)] == []
