@@ -1,6 +1,6 @@
 """Loads into a local table that lock their keys instead of the table, so that producers do not wait for each other.
 
-A batch locks all its keys at once, or none. If it is a small insert whose constraints can be checked here, it then
+A batch locks all its keys at once, or none. If it is small, has only new keys and can be checked here, it then
 joins the transaction's write sets, and reaches DuckDB with the next flush of the memtables. In any doubt DuckDB writes
 it, and the usual checks raise the error. A bulk insert locks its keys after it has written its rows, which no other
 transaction can see until then.
@@ -9,6 +9,7 @@ transaction can see until then.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +17,7 @@ import numpy as np
 
 from ..catalog.model import Table
 from ..gateway.columns import described_columns
+from ..lazy import dataclass
 from ..sharding.arrow_keys import TYPES
 from ..sharding.keys import types_of
 from ..shards.definitions import nullable_columns, text_of
@@ -47,19 +49,22 @@ _READ_ROWS = 122_880
 
 
 class LocalBatch:
-    """One such load. Its transaction holds intention locks on the table. All methods raise errors.Error."""
+    """One such load. Its transaction holds intention locks on the table. All methods raise errors.Error.
+
+    write: inserts its rows without looking for conflicts. upsert: the statement that it really is, if that does.
+    """
 
     def __init__(
-        self, gateway: Gateway, connections: SessionConnections, write: Write, *, is_upsert: bool
+        self, gateway: Gateway, connections: SessionConnections, write: Write, upsert: str | None
     ) -> None:
         self._gateway = gateway
         self._transactions = connections.transactions
         self._write = write
         self._table = table = write.table
-        self._is_upsert = is_upsert
+        self._upsert, self._is_upsert = upsert, upsert is not None
         self._types = types_of(table.strategy.key) if table.shard_key else ()
         given = {column.name.lower() for column in write.columns}
-        keys = [] if is_upsert else [mapped_key(table, key) for key in table.local_keys]
+        keys = [mapped_key(table, key) for key in table.local_keys]
         self._unique = [key for key in keys if given.issuperset(key.columns)]  # The other columns are NULL.
         self._hashes: dict[int, list[list[Words]]] = {}
         self._rows = self._transactions.shared.locks.batch_rows(self._transactions.open().id)
@@ -133,8 +138,11 @@ class LocalBatch:
             chunks = self._hashes.pop(shard, None) or [[NONE] * (1 + len(self._unique))]
             shard_keys, *unique = (np.sort(np.concatenate(column)) for column in zip(*chunks, strict=True))
             by_key = {key: hashes[hashes != 0] for key, hashes in zip(self._unique, unique, strict=True)}
-            self._keys[shard] = BatchKeys(self._types, shard_keys, None if self._is_upsert else by_key)
-        wanted = {rows_of(table, table.placements[shard]): keys for shard, keys in self._keys.items()}
+            self._keys[shard] = BatchKeys(self._types, shard_keys, by_key)
+        wanted = {
+            rows_of(table, table.placements[shard]): replace(keys, unique=None) if self._is_upsert else keys
+            for shard, keys in self._keys.items()
+        }
         if self._rows > MOST_LOCKED_ROWS or not own.shared.locks.acquire_batch(
             transaction.id, wanted, own.lock_timeout_s
         ):
@@ -158,7 +166,7 @@ class LocalBatch:
     def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
         """Put all rows, which are locked, into the write sets if they violate nothing. Return whether that was done."""
         table, transaction = self._table, self._transactions.open()
-        if self._is_upsert or not self._keys or transaction.writers or transaction.write_sets:
+        if not self._keys or transaction.writers or transaction.write_sets:
             return False
         if any(rows.nbytes >= writer.LARGE_BYTES for _, rows in pieces) or not self._are_valid(pieces):
             return False
@@ -178,14 +186,22 @@ class LocalBatch:
         gateway, table = self._gateway, self._table
         if gateway.shared(Captures).of(table) is not None or gateway.transactions.watches.covers(table.key):
             return False
-        required, given = (
-            gateway.shared(_RequiredColumns).of(table),
-            [one.name for one in self._write.columns],
-        )
-        return required is not None and all(
+        facts, given = gateway.shared(_BufferedTables).of(table), [one.name for one in self._write.columns]
+        if (
+            facts is None
+            or (self._is_upsert and self._upsert != facts.upsert)
+            or not facts.defaulted <= {*given}
+        ):
+            return False
+        return all(
             name in given and not any(rows.column(given.index(name)).null_count for _, rows in pieces)
-            for name in required
+            for name in facts.required
         )
+
+    def accept(self) -> None:
+        """Note that DuckDB has run the upsert. If it comes again with only new keys, it is a plain insert."""
+        if self._is_upsert and (facts := self._gateway.shared(_BufferedTables).of(self._table)) is not None:
+            facts.upsert = self._upsert
 
     def _are_new(self, shard: int) -> bool:
         """Return whether it is certain that no two rows of a shard would have the same value of a key."""
@@ -212,23 +228,35 @@ class LocalBatch:
                 check_keys(transaction.writers[number], table, table.local_keys, count, refresh)
 
 
-class _RequiredColumns:
-    """The NOT NULL columns of the tables that have no constraint which only DuckDB can check."""
+@dataclass(slots=True)
+class _Buffered:
+    """required, defaulted: a table's columns that are NOT NULL, or have a default. upsert: the last that has run."""
+
+    required: list[str]
+    defaulted: set[str]
+    upsert: str | None = None
+
+
+class _BufferedTables:
+    """The tables that have no constraint which only DuckDB can check."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: dict[tuple[str, str], tuple[Table, list[str] | None]] = {}
+        self._known: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
 
-    def of(self, table: Table) -> list[str] | None:
+    def of(self, table: Table) -> _Buffered | None:
         known = self._known.get(table.key)
         if known is None or known[0] is not table:
             known = self._known[table.key] = table, self._read(table)
         return known[1]
 
-    def _read(self, table: Table) -> list[str] | None:
+    def _read(self, table: Table) -> _Buffered | None:
         described = described_columns(self._gateway, table)
         with self._gateway.asking(about_rows=False) as connection:
             if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):
                 return None
             nullable = nullable_columns(connection, table)
-        return [column.name for column in table.columns if column.name.lower() not in nullable]
+        return _Buffered(
+            [one.name for one in table.columns if one.name.lower() not in nullable],
+            {one.column.name for one in described.insertable if one.default is not None},
+        )

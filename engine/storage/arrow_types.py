@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute
 
@@ -13,15 +14,16 @@ from ..types import Column
 _DAY = r"[1-9]\d{3}-\d\d-\d\d"
 _MOMENT = rf"{_DAY}[ T]\d\d:\d\d:\d\d(\.\d{{1,6}})?"
 _CERTAIN = {
-    **dict.fromkeys(("SMALLINT", "INTEGER", "BIGINT"), r"-?\d+"),
     "DOUBLE": r"-?\d{1,20}(\.\d{1,20})?",
     "DATE": _DAY,
     "TIMESTAMP": _MOMENT,
     "TIMESTAMP WITH TIME ZONE": rf"{_MOMENT}(Z|[-+](0\d|1[0-4])(:[0-5]\d)?)",
-    "UUID": r"[[:xdigit:]]{32}|[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}",
     "BOOLEAN": "t|f|true|false",
 }
-"""The texts of each type that mean the same to Arrow and to DuckDB, in any session."""
+"""The texts of each type that mean the same to Arrow and to DuckDB, in any session.
+
+Integers and UUIDs are checked without a pattern, since compiling one takes as long as parsing a small batch."""
+_HYPHENS = (8, 13, 18, 23)
 _TYPES: Mapping[str, pa.DataType] = {
     "SMALLINT": pa.int16(),
     "INTEGER": pa.int32(),
@@ -58,22 +60,37 @@ def parsed(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBat
 def _parsed(texts: pa.Array, kind: str) -> pa.Array:
     if kind == "VARCHAR":
         return texts
-    if compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count:
+    if kind == "UUID":
+        return _uuids(texts)
+    if kind in _CERTAIN:
+        is_doubtful = compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count
+    else:
+        is_doubtful = _joined(texts)[0].translate(
+            None, b"-0123456789"
+        )  # Arrow also reads hexadecimal numbers.
+    if is_doubtful:
         raise ValueError(kind)
-    if kind == "BOOLEAN":
-        return compute.starts_with(texts, "t")
-    return _uuids(texts) if kind == "UUID" else texts.cast(_TYPES[kind])
+    return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])
 
 
 def _uuids(texts: pa.Array) -> pa.Array:
-    validity = texts.is_valid().buffers()[1] if texts.null_count and not texts.offset else None
-    filled = texts if validity is None else texts.fill_null("0" * 32)
-    if filled.null_count:
+    """Parse texts that all have 32 hexadecimal digits, and all or none of them the usual hyphens."""
+    present = texts.drop_null() if texts.null_count else texts
+    (data, lengths), count = _joined(present), len(present)
+    has_hyphens = (lengths == 36).all() and all(data[at::36] == b"-" * count for at in _HYPHENS)
+    values = bytes.fromhex((data.replace(b"-", b"") if has_hyphens else data).decode())
+    if len(values) != 16 * count or not (has_hyphens or (lengths == 32).all()):
         raise ValueError("UUID")
-    _, offsets, data = filled.buffers()
-    ends = memoryview(offsets).cast("B")[4 * filled.offset :][: 4 * len(filled) + 4].cast("i")
-    digits = data[ends[0] : ends[-1]].to_pybytes().replace(b"-", b"")
-    storage = pa.Array.from_buffers(
-        pa.binary(16), len(texts), [validity, pa.py_buffer(bytes.fromhex(digits.decode()))]
-    )
+    storage = pa.Array.from_buffers(pa.binary(16), count, [None, pa.py_buffer(values)])
+    if texts.null_count:
+        storage = compute.replace_with_mask(pa.nulls(len(texts), storage.type), texts.is_valid(), storage)
     return pa.ExtensionArray.from_storage(_TYPES["UUID"], storage)
+
+
+def _joined(texts: pa.Array) -> tuple[bytes, Any]:
+    """Return the bytes of all texts, and the length of each."""
+    if not len(texts):
+        return b"", np.empty(0)
+    _, offsets, data = texts.buffers()
+    ends = np.frombuffer(offsets, np.int32, len(texts) + 1, 4 * texts.offset)
+    return data.to_pybytes()[ends[0] : ends[-1]], np.diff(ends)

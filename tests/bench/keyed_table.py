@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Callable
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 
 import psycopg
@@ -18,6 +19,7 @@ from .grouped import FAILURE_TIMEOUT, wait_for_groups
 LAYOUTS = ("server", "groups")
 COLUMNS = "tenant INTEGER, created TIMESTAMP, amount INTEGER"
 """Those after the key's."""
+START = datetime.fromisoformat("2026-01-01")
 LOAD_ROWS = 1_000_000
 """Of each statement of a bulk load."""
 _PREFIX = "https://shop.example/products/"
@@ -51,7 +53,7 @@ KEYS = {
 
 def rows_of(key, numbers):
     """A query for the rows with some numbers, which both PostgreSQL and duckraft take. numbers: a relation."""
-    created = "TIMESTAMP '2026-01-01' + i * INTERVAL '100 milliseconds'"
+    created = f"TIMESTAMP '{START}' + i * INTERVAL '100 milliseconds'"
     return f"SELECT {key.computed}, i % 2000, {created}, i % 100 FROM {numbers} AS numbers(i)"
 
 

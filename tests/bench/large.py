@@ -6,13 +6,14 @@ import random
 import statistics
 import time
 from contextlib import contextmanager
+from datetime import timedelta
 
 import click
 import psutil
 import psycopg
 
 from .grouped import wait_for_groups
-from .keyed_table import COLUMNS, KEYS, LAYOUTS, connect, deployed, load, rows_of
+from .keyed_table import COLUMNS, KEYS, LAYOUTS, START, connect, deployed, load, rows_of
 
 READ_GOAL_MS, KEY_COST_GOAL = 10, 1.5
 TABLES, TABLE_ROWS, TABLES_MEMORY_LIMIT = 1000, 100, "500MB"
@@ -55,9 +56,11 @@ def _listed(key, numbers):
     return rows_of(key, f"(VALUES {', '.join(f'({number})' for number in numbers)})")
 
 
-def _resident_mb(cluster):
+def _resident(cluster):
     processes = [one for node in cluster.nodes.values() for one in (node.process_id, *node.group_processes())]
-    return sum(psutil.Process(one).memory_info().rss for one in processes) / 1e6
+    used = [psutil.Process(one).memory_info() for one in processes]
+    mapped_mb = sum(one.shared for one in used) / 1e6
+    return f"resident {sum(one.rss for one in used) / 1e6:.0f} MB ({mapped_mb:.0f} MB of mapped files)"
 
 
 def _disk_mb(cluster):
@@ -74,7 +77,13 @@ def _statements(connection, key, rows):
         f" ON CONFLICT ({key.columns}) DO UPDATE SET amount = excluded.amount + 1"
         for _ in range(_UPSERTS)
     )
+    indexed = (
+        f"SELECT * FROM event WHERE created = '{START + timedelta(milliseconds=100 * i)}'"
+        for i in random.sample(range(rows), _STATEMENTS)
+    )
     return (
+        f"first read by the index {_median_ms(connection, [next(indexed)], 1):.0f} ms, "
+        f"then {_median_ms(connection, indexed, 1):.1f} ms, "
         f"uncached read {_median_ms(connection, reads, 1):.1f} ms (goal {READ_GOAL_MS}), "
         f"one-row INSERT … SELECT {_median_ms(connection, inserts, 1):.1f} ms, "
         f"upsert of {_UPSERT_ROWS} keys {_median_ms(connection, upserts, _UPSERT_ROWS):.0f} ms"
@@ -113,12 +122,12 @@ def grow(layout, kind, sizes, memory_limit):
                 rows, load_s = size, time.perf_counter() - began_s
                 measured = _statements(connection, key, rows)
             rows += _STATEMENTS
-            resident_mb, reopen_s = _resident_mb(cluster), _kill_and_reopen(cluster, rows)
+            resident, reopen_s = _resident(cluster), _kill_and_reopen(cluster, rows)
             with connect(cluster) as connection:
                 assert {row[4] for row in connection.execute("CHECK TABLE event")} == {"ok"}
             click.echo(
                 f"{layout}, {kind} key, {size:,} rows at {memory_limit}: load {load_s:.0f} s, {measured}, "
-                f"resident {resident_mb:.0f} MB, SIGKILL and reopening {reopen_s:.1f} s"
+                f"{resident}, SIGKILL and reopening {reopen_s:.1f} s"
             )
 
 
@@ -162,5 +171,5 @@ def tables(count):
             _create(connection, f"event{filled}", KEYS["uuid"], on)
             load(connection, f"event{filled}", KEYS["uuid"], 0, TABLE_ROWS)
             filled += 1
-        resident_mb = _resident_mb(cluster)
-    click.echo(f"{count} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: resident {resident_mb:.0f} MB")
+        resident = _resident(cluster)
+    click.echo(f"{count} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: {resident}")

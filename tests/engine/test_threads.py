@@ -69,7 +69,7 @@ def test_a_database_serves_on_and_closes_after_a_shortage_of_threads(
         session.execute("SET duckraft_binding = 'streamed'")
         with monkeypatch.context() as patched:
             patched.setattr(threading.Thread, "start", refuse_thread)
-            for sql in ("INSERT INTO t SELECT i FROM range(1000) r(i)", "SELECT a FROM t ORDER BY a"):
+            for sql in ("INSERT INTO t SELECT i FROM range(50000) r(i)", "SELECT a FROM t ORDER BY a"):
                 with pytest.raises(OperationalError):
                     session.execute(sql).fetchall()
         session.execute("INSERT INTO t SELECT i FROM range(1000) r(i)")

@@ -44,7 +44,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     transactions = context.connections.transactions
-    is_outermost = transactions.current is transactions.explicit
+    is_outermost = transactions.current is transactions.explicit or transactions.is_remote
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         lock_used(context, statement)

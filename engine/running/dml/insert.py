@@ -351,7 +351,8 @@ def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -
         return None
     from ...participants.batches import LocalBatch  # Late: it needs numpy.
 
-    return LocalBatch(gateway, connections, job.write, is_upsert=job.keeps_first)
+    plain = replace(job, verb="INSERT INTO", target_alias="", tail="").write
+    return LocalBatch(gateway, connections, plain, job.write.sql(0, "") if job.keeps_first else None)
 
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:

@@ -92,6 +92,8 @@ def load(
             lanes = _write(connections, job, loader, chain(first, pieces), is_serial=is_serial)
     if batch is not None and is_late:
         batch.check({shard: lane.count for shard, lane in lanes.items()})
+    if batch is not None and first:
+        batch.accept()
     lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
     return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
 

@@ -103,18 +103,22 @@ def test_overlapping_upserts_neither_deadlock_nor_lose_an_update(database):
     assert rows(first, "SELECT v, count(*) FROM t GROUP BY v ORDER BY v") == [(8, 99), (17, 1)]
 
 
-def test_small_loads_reach_duckdb_together_and_are_seen_before(database):
+@pytest.mark.parametrize("tail", ["", UPSERT])
+def test_small_loads_reach_duckdb_together_and_are_seen_before(database, tail):
     first, session = sessions(database)
     first.execute("COMMIT")
+    session.execute(load(-100, 100, tail))
+    session.execute("DELETE FROM t")
     lookup, stores = "SELECT v FROM t WHERE id = ?", database.gateway.transactions.stores
     assert [rows(session, lookup, [250]) for _ in range(4)] == [[]] * 4
     before = stores[0].key_maps.commits
     for start in range(0, 500, 100):
-        session.execute(load(start, 100))
+        session.execute(load(start, 100, tail))
     assert stores[0].key_maps.commits == before
     assert [rows(session, lookup, [250]) for _ in range(2)] == [[(0,)]] * 2
     assert rows(session, "SELECT count(*) FROM t") == [(500,)]
     assert stores[0].key_maps.commits == before + 1
+    assert error_of(session, load(900, 9, " ON CONFLICT DO UPDATE SET w = 1")).sqlstate.startswith("42")
 
 
 @pytest.mark.sql

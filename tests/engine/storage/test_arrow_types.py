@@ -10,7 +10,7 @@ from duckraft.engine.storage.arrow_types import has_types, parsed
 from duckraft.engine.types import Column
 
 CASES = [
-    ("INTEGER", ["-2147483648", "007", "-0"], ["0xFFFFFFFF", "2147483648", "1.5", "", "1\n"]),
+    ("INTEGER", ["-2147483648", "007", "-0"], ["0xFFFFFFFF", "2147483648", "1.5", "1-2", "-", "", "1\n"]),
     ("DOUBLE", ["0.1", "-0", "12345678901234567890.12345678901234567890"], ["1e999", "nan"]),
     ("DATE", ["1000-01-01", "2024-02-29"], ["2026-02-29", "infinity", "0000-01-01"]),
     ("TIMESTAMP", ["1969-12-31T23:59:59.5"], ["2026-01-01 10", "2026-01-01 00:00:00.1234567"]),
@@ -19,7 +19,9 @@ CASES = [
         ["1500-01-01 00:00:00Z", "2026-01-01 00:00:00-03:30"],
         ["2026-01-01 00:00:00"],
     ),
-    ("UUID", ["F0" * 16, "01234567-89ab-cdef-0123-456789abcdef"], ["f" * 31, "g" * 32]),
+    ("UUID", ["F0" * 16, "0a" * 16], ["f" * 31, "g" * 32, "f" * 30 + "  ", "f" * 32 + "----"]),
+    ("UUID", ["01234567-89ab-cdef-0123-456789abcdef"], ["01234567-89ab-cdef-0123-456789abcd--"]),
+    ("UUID", [None], []),
     ("BOOLEAN", ["t", "false", "f", "true"], ["on", "tt"]),
     ("VARCHAR", ["", "é"], []),
 ]
@@ -27,7 +29,10 @@ CASES = [
 
 @pytest.mark.parametrize(("kind", "certain", "doubtful"), CASES)
 def test_it_agrees_with_duckdb_or_declines(kind, certain, doubtful):
-    columns, texts = [Column("value", kind), Column("text", "VARCHAR")], pa.array([None, *certain])
+    columns, texts = (
+        [Column("value", kind), Column("text", "VARCHAR")],
+        pa.array([None, *certain], pa.string()),
+    )
     for some in (texts, texts.slice(1)):
         batch = parsed([some, some], columns)
         assert has_types(batch.schema, columns)
