@@ -1,7 +1,7 @@
 """Marks key columns in the DESCRIBE of a query or a view.
 
 DuckDB traces each column to its table, but finds no key on a bare shard. So the statement is first bound against empty
-temporary tables that have the keys. If that fails, the statement runs as it is, and reports its own error.
+temporary tables with the declared definitions. If that fails, it runs as it is, and reports its own error.
 """
 
 from __future__ import annotations
@@ -10,14 +10,19 @@ from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..lazy import regex
 from ..shards.binding import rows_name
-from ..shards.declarations import local_constraints
+from ..shards.declarations import declared_text, local_constraints
+from ..shards.definitions import text_of
+from ..shards.names import shard_table
+from ..sql.constraints import behind_name
 from ..sql.lexer import significant
+from ..sql.sequences import at_gateway
 from ..storage import duck
 from ..types import Parameters, quote_identifier, quote_string
 from .connections import SessionConnections
 from .connections.reach import reached
 from .gateway import Gateway
 
+_TRACED = {"null": 2, "key": 3, "default": 4}
 _DESCRIBE = regex(r"(?i)\s*desc(?:ribe)?\b")
 
 
@@ -27,26 +32,32 @@ def with_key_marks(
     """Return a query to run in place of such a DESCRIBE, or None if there is nothing to mark."""
     if not _DESCRIBE.match(sql):
         return None
-    keyed = reached(sql, gateway.catalog, filter(local_constraints, gateway.catalog.ready_tables()))
-    if not keyed:
+    tables = reached(sql, gateway.catalog, gateway.catalog.ready_tables())
+    if not any(map(local_constraints, tables)):
         return None
     try:
         with connections.reader(None) as connection:
-            duck.execute(connection, ";".join(map(_stand_in, keyed)))
-            marks = [row[3] for row in duck.rows(connection, sql, parameters)]
+            duck.execute(connection, ";".join(_stand_in(connection, table) for table in tables))
+            described = duck.rows(connection, sql, parameters)
     except QueryCanceledError:
         raise
     except Error:
         return None
-    if not any(marks):
+    if not any(row[_TRACED["key"]] for row in described):
         return None
-    listed = ", ".join(quote_string(mark) if mark else "NULL" for mark in marks)
+    replaced = []
+    for name, at in _TRACED.items():
+        listed = ", ".join("NULL" if row[at] is None else quote_string(row[at]) for row in described)
+        replaced.append(f'CAST([{listed}][row_number() OVER ()] AS VARCHAR) AS "{name}"')
     end = next(one.end for one in reversed(significant(sql)) if one.text != ";")
-    return f"SELECT * REPLACE ([{listed}][row_number() OVER ()] AS key) FROM ({sql[:end]})"
+    return f"SELECT * REPLACE ({', '.join(replaced)}) FROM ({sql[:end]})"
 
 
-def _stand_in(table: Table) -> str:
+def _stand_in(connection: duck.Connection, table: Table) -> str:
     """Return the statement that creates what the table's view reads on this connection."""
-    items = [f"{quote_identifier(column.name)} {column.type}" for column in table.columns]
-    items += [f"{key.kind} ({', '.join(key.parts)})" for key, _ in local_constraints(table)]
-    return f"CREATE TEMP TABLE {quote_identifier(rows_name(table))} ({', '.join(items)})"
+    name = quote_identifier(rows_name(table))
+    if not local_constraints(table) or (text := text_of(connection, table)) is None:
+        return f"CREATE TEMP VIEW {name} AS FROM {shard_table(table, 0)}"
+    return (
+        f"CREATE TEMP TABLE {name} {at_gateway(declared_text(connection, table, behind_name(text, 'TABLE')))}"
+    )
