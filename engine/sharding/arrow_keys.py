@@ -31,8 +31,13 @@ def hashed_in_arrow(strategy: Strategy) -> HashStrategy | None:
     )
 
 
-def shard_numbers(strategy: HashStrategy, columns: Sequence[pa.Array]) -> pa.Array:
-    """Return the shard of each row as a USMALLINT, from the columns of the shard key."""
+def shard_numbers(
+    strategy: HashStrategy, columns: Sequence[pa.Array], groups: Sequence[int] = ()
+) -> pa.Array:
+    """Return the shard of each row as a USMALLINT, from the columns of the shard key.
+
+    groups: if given, the number to return for each shard.
+    """
     import numpy as np
     import pyarrow as pa
 
@@ -43,6 +48,8 @@ def shard_numbers(strategy: HashStrategy, columns: Sequence[pa.Array]) -> pa.Arr
         numbers = np.array(slot_table(strategy.shard_count), np.uint16)[hashes >> 32 - SLOT_BITS]
     else:
         numbers = np.asarray(strategy.shard_of_hash(hashes)).astype(np.uint16)
+    if groups:
+        numbers = np.array(groups, np.uint16)[numbers]
     return pa.Array.from_buffers(pa.uint16(), len(numbers), [None, pa.py_buffer(numbers)])
 
 

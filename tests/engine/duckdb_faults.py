@@ -35,7 +35,8 @@ from tests.engine.replication.in_process import Members, others
 
 SERVES_S = 10.0
 FAULTS = ("memory", "internal")
-TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, batch INTEGER) SHARD BY HASH (id) SHARDS 2"
+TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, batch INTEGER CHECK (batch < 1000000)) SHARD BY HASH (id) SHARDS 2"
+"""The CHECK makes DuckDB commit each load, which would otherwise wait in the memtable."""
 ROWS = 10
 
 

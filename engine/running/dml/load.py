@@ -19,12 +19,13 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
+from ...catalog.grouped import ByGroup
 from ...errors import DataError, NoShardError
 from ...gateway.connections import SessionConnections
 from ...monitoring.recorder import CHANGE, Work, work
 from ...participants.interface import Loader, Participant
 from ...participants.placed_rows import UNPLACED, are_placed
-from ...sharding import SpreadStrategy
+from ...sharding import HashStrategy, SpreadStrategy
 from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
 from ...sql.parameters import parameters_in
 from ...storage import duck, interruption
@@ -233,13 +234,12 @@ def _numbered(
                 else placed.add_column(named.num_columns, UNPLACED, placed.column(-1))
             )
         return
-    if hashed_in_arrow(job.table.strategy) is None:
+    if _hashed_in_arrow(job) is None:
         sql = job.numbered_query(placement)
     else:
         sql = job.query if placement is None else f"SELECT *, {placement} FROM ({job.query}\n)"
-    is_plain = job.is_batch and all(
-        one.type != "INTERVAL" for one in job.table.columns
-    )  # Its query casts all.
+    # The query of a batch casts all its columns, so none of them is an aggregate state.
+    is_plain = job.is_batch and all(one.type != "INTERVAL" for one in job.table.columns)
     parameters = parameters_in(sql, job.parameters)
     batches = duck.arrow_stream(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
@@ -254,11 +254,7 @@ def _are_ready(job: Load, schema: pa.Schema) -> bool:
     from ...storage.arrow_types import has_types  # Late: it needs Arrow.
 
     is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
-    return (
-        is_unchanged
-        and hashed_in_arrow(job.table.strategy) is not None
-        and has_types(schema, job.write.columns)
-    )
+    return is_unchanged and _hashed_in_arrow(job) is not None and has_types(schema, job.write.columns)
 
 
 def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
@@ -276,10 +272,16 @@ def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
 
 def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
     """Append the shard numbers to some rows, unless their query has computed them."""
-    if (strategy := hashed_in_arrow(job.table.strategy)) is None:
+    if (strategy := _hashed_in_arrow(job)) is None:
         return batch
     columns = [batch.column(job.columns.index(name)) for name in job.table.shard_key]
-    return batch.append_column(SHARD, shard_numbers(strategy, columns))
+    groups = job.table.strategy.numbers if isinstance(job.table.strategy, ByGroup) else ()
+    return batch.append_column(SHARD, shard_numbers(strategy, columns, groups))
+
+
+def _hashed_in_arrow(job: Load) -> HashStrategy | None:
+    strategy = job.table.strategy
+    return hashed_in_arrow(strategy.parts if isinstance(strategy, ByGroup) else strategy)
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

@@ -308,7 +308,7 @@ def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:
     name = home_of(state, text.name)
     context = state.session.context
     is_temporary = len(name) == 1 and name[0].lower() in context.temporaries
-    table = None if is_temporary else context.gateway.find_listed(name)
+    table = None if is_temporary else context.gateway.find_placed(name)
     if table is not None:
         columns = tuple(one.column for one in insertable_columns(context.gateway, table))
     else:
