@@ -31,7 +31,7 @@ def as_batch(
     context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
     """Return the targets of a statement, marked as a batch if it can be one. Raises errors.Error."""
-    if len(targets) != 1 or targets[0].keys is not None or targets[0].breaks:
+    if len(targets) != 1 or targets[0].keys is not None or not _has_only_parents(context, targets[0]):
         return targets
     table, transaction = targets[0].table, context.connections.transactions.open()
     isolation = context.default_isolation if transaction.implicit else transaction.isolation
@@ -72,6 +72,20 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if any(map(says, context.temporaries)):  # One may be a view.
         return None
     return {key for key in catalog.tables if says(key[1])}
+
+
+def _has_only_parents(context: Context, target: WriteTarget) -> bool:
+    """Return whether the checks that follow a load need no newer snapshot of its table than its writers have.
+
+    In a transaction block, and so in a group, each check would repeat the load on a new one.
+    """
+    breaks, table = target.breaks, target.table
+    return not breaks or (
+        target.change.only_inserts
+        and not (breaks.uniques or table.is_distributed)
+        and context.connections.transactions.explicit is None
+        and all(link.parent.table.key != table.key for link in breaks.parents)
+    )
 
 
 def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:

@@ -132,6 +132,16 @@ def test_a_batch_that_violates_a_constraint_is_refused_before_its_commit(session
     assert rows(session, "FROM t") == []
 
 
+def test_a_load_with_a_foreign_key_passes_other_writers_and_is_checked(database):
+    database.session().execute("CREATE TABLE parent (id INT PRIMARY KEY)")
+    first, second = sessions(database, "(id BIGINT PRIMARY KEY, v INT REFERENCES parent)")
+    first.execute("INSERT INTO t VALUES (-1, NULL)")
+    assert [error_of(second, load(0, count)).sqlstate for count in (10, 2000)] == ["23503"] * 2
+    second.execute("INSERT INTO parent SELECT 0")
+    assert second.execute(load(0, 2000)).rowcount == 2000
+    assert error_of(second, "DELETE FROM parent").sqlstate == "23503"
+
+
 def test_a_load_that_reads_its_table_or_has_too_many_keys_locks_the_table(database, monkeypatch):
     monkeypatch.setattr(batches, "MOST_LOCKED_ROWS", 50)
     first, second = sessions(database)

@@ -40,7 +40,7 @@ def keeping(
     breaking = [target for target in targets if target.breaks]
     if not breaking:
         return run()
-    # A load has its shards alone: no writer begins anew, so that its rows need not be kept for that.
+    # The checks of a load restart no writer, so its rows need not be kept for that.
     is_load = all(target.change.only_inserts and target.keys is None for target in breaking)
     with working(context.connections.transactions, has_several=not is_load) as work:
         return _Keeper(context, change, work).run(breaking, run)

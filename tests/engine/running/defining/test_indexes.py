@@ -1,4 +1,4 @@
-"""CREATE INDEX and DROP INDEX on all shards."""
+"""CREATE INDEX and DROP INDEX in the catalog, or on all shards of a legacy table."""
 
 from __future__ import annotations
 
@@ -33,6 +33,7 @@ def count(database: Database, name: str = "i") -> int:
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_an_index_is_on_every_shard(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     assert count(database) == 3
@@ -46,6 +47,7 @@ def test_an_index_is_on_every_shard(database: Database, session: Session) -> Non
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_of_several_indexes_none_is_dropped(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     session.execute("CREATE INDEX j ON t (w)")
@@ -55,6 +57,7 @@ def test_of_several_indexes_none_is_dropped(database: Database, session: Session
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE u (k INT) SHARD BY HASH (k) SHARDS 1")
     session.execute("CREATE INDEX i ON u (k)")
@@ -65,6 +68,7 @@ def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, sess
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_indexes_of_schemas_do_not_meet(database: Database, session: Session) -> None:
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.t AS FROM t")
@@ -73,6 +77,17 @@ def test_indexes_of_schemas_do_not_meet(database: Database, session: Session) ->
     assert count(database) == 6
     session.execute("DROP INDEX s.i")
     assert count(database) == 3
+
+
+def test_a_name_is_unique_in_its_schema(session: Session) -> None:
+    for sql in ("CREATE SCHEMA s", "CREATE TABLE s.t (v INT)", "CREATE TABLE u (v INT)"):
+        session.execute(sql)
+    for table in ("s.t", "t", "u"):
+        session.execute(f"CREATE INDEX IF NOT EXISTS i ON {table} (v)")
+    assert error_of(session, "CREATE INDEX i ON u (v)").sqlstate == "42P07"
+    assert error_of(session, "DROP INDEX i, s.i").sqlstate == "0A000"
+    session.execute("DROP INDEX s.i")
+    assert rows(session, "SELECT schema_name, table_name FROM duckdb_indexes()") == [("main", "t")]
 
 
 @pytest.mark.parametrize("columns", ["k", "v, k", '"K" DESC', "k, lower(w)"])
@@ -123,6 +138,7 @@ def test_an_index_goes_with_its_column(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
+@pytest.mark.usefixtures("legacy")
 def test_an_index_is_evaluated_alike_for_all_sessions(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         session.execute("CREATE TABLE d (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
