@@ -26,7 +26,6 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
-from .duckdb_hash import hash_value, is_computable
 from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
@@ -298,6 +297,8 @@ class RowCache:
         )
         if maps is None or mapped is None or not maps.is_large():
             return None
+        from .duckdb_hash import hash_value, is_computable  # Late: it loads the sharding strategies.
+
         if is_computable(mapped, self._key_maps.connect):
             hashes: Row = (hash_value(mapped, key),)
         else:

@@ -171,7 +171,10 @@ class Simulation:
         self._layout = replace(self._layout)
 
     def _stored(self):
-        return {row[0]: row for row in self._shard.execute("FROM t").fetchall()}
+        rows = self._shard.execute("FROM t").fetchall()
+        by_key = {row[0]: row for row in rows}
+        self._expect(len(by_key) == len(rows), "a key has several rows")
+        return by_key
 
     def _expect(self, holds, what):
         if not holds:

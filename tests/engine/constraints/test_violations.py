@@ -63,7 +63,7 @@ def test_names_stay_when_the_table_changes(tmp_path: Path) -> None:
         for sql, constraint in (
             ("UPDATE u SET c = -1", "A"),
             ("INSERT INTO u VALUES (2, 'y', 1, 3)", "more"),
-            ("INSERT INTO u VALUES (2, 'x', 3, 3)", "u_name_key"),
+            ("INSERT INTO u VALUES (2, 'x', 3, 4)", "u_name_key"),
         ):
             error = error_of(session, sql)
             assert error.violated == Violated("main", "u", constraint)

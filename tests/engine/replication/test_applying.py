@@ -121,6 +121,7 @@ def test_a_commit_that_finds_no_room_on_a_replica_waits_for_it_also_beyond_a_res
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("legacy")
 def test_no_node_logs_a_row_that_an_index_does_not_take(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
@@ -136,6 +137,7 @@ def test_no_node_logs_a_row_that_an_index_does_not_take(members: Members) -> Non
         assert other.run("SELECT id FROM t WHERE CAST(v AS INTEGER) = 1") == [(1,)]
 
 
+@pytest.mark.usefixtures("legacy")
 def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_does_not_take_it(
     tmp_path: Path,
 ) -> None:

@@ -106,7 +106,7 @@ def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for number in range(500, 508):  # Writes in DuckDB clear the row cache.
-        session.execute("INSERT INTO t SELECT ?, 1", [number])
+        session.execute("INSERT INTO t SELECT ?, 1 RETURNING id", [number])
     rows = duck.rows
     other = database.session()
     beside = threading.Thread(target=other.execute, args=(f"INSERT INTO t VALUES {listed(1000)}",))
