@@ -29,7 +29,7 @@ class Operator:
     def __init__(self, cluster, armed):
         self.cluster = cluster
         self._armed = armed
-        self._indexes = 0
+        self._changes = 0
 
     def ask(self, sql):
         return self.cluster["n1"].ask(sql)
@@ -77,13 +77,21 @@ class Operator:
         )
 
     def kill_during_ddl(self, step, bank):
-        """Have CREATE INDEX kill whoever reaches a step; the seconds until all other nodes take transfers again."""
-        self._indexes += 1
+        """Have DDL kill whoever reaches a step; the seconds until all other nodes take transfers again."""
+        self._changes += 1
+        name = f"i{self._changes}"
+        create, drop = (
+            f"CREATE INDEX IF NOT EXISTS {name} ON transfer (source)",
+            f"DROP INDEX IF EXISTS {name}",
+        )
+        if step in IN_SHARDS:  # An index changes no shard.
+            create = f"ALTER TABLE transfer ADD COLUMN IF NOT EXISTS {name} INT"
+            drop = f"ALTER TABLE transfer DROP COLUMN IF EXISTS {name}"
         primary, armed = self.cluster.primary(), self._armed / step
         client = next(one for one in self.cluster.nodes.values() if one is not primary)
         armed.touch()
         with ThreadPoolExecutor(1) as pool:
-            ddl = pool.submit(client.ask, f"CREATE INDEX IF NOT EXISTS i{self._indexes} ON transfer (source)")
+            ddl = pool.submit(client.ask, create)
             wait_for(lambda: not armed.exists(), 0.005)
             killed_s = time.monotonic()
             bank.wait_for_transfers(self.cluster.nodes.keys() - {primary.name})
@@ -94,7 +102,7 @@ class Operator:
             primary.kill()
             primary.start()
         self.wait_until_complete()
-        self.ask(f"DROP INDEX IF EXISTS i{self._indexes}")
+        self.ask(drop)
         return took_s
 
     def kill_primary(self, bank):

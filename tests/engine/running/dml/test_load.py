@@ -85,7 +85,7 @@ def test_an_unforeseen_fault_in_a_writer_is_raised_and_undone(
     with monkeypatch.context() as patch:
         patch.setattr(load, "_arriving", broken)
         with pytest.raises(InternalError, match="out of luck"):
-            session.execute("INSERT INTO t SELECT range FROM range(10)")
+            session.execute("INSERT INTO t SELECT range FROM range(50000)")
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
 
