@@ -166,7 +166,10 @@ class LocalBatch:
     def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
         """Put all rows, which are locked, into the write sets if they violate nothing. Return whether that was done."""
         table, transaction = self._table, self._transactions.open()
-        if not self._keys or table.foreign_keys or transaction.writers or transaction.write_sets:
+        if not self._keys or transaction.writers or transaction.write_sets:
+            return False
+        # A query on another shard reads a reference table without a flush, and foreign keys are checked in DuckDB.
+        if table.is_reference or table.foreign_keys:
             return False
         if any(rows.nbytes >= writer.LARGE_BYTES for _, rows in pieces) or not self._are_valid(pieces):
             return False

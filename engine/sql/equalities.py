@@ -17,7 +17,21 @@ _CONSTANT = regex(rf"(?:c?\()*(?:[-+]?n|w?s|p)(?:(?:::|a){_TYPE}|\))*")
 """A literal or parameter with any casts, in the letters of `_letter`."""
 _LETTERS = {Kind.NUMBER: "n", Kind.STRING: "s", Kind.PARAMETER: "p", Kind.QUOTED: "q"}
 _OPERATORS = frozenset(
-    {"IS", "ISNULL", "NOTNULL", "NOT", "COLLATE", "AT", "IN", "LIKE", "ILIKE", "GLOB", "SIMILAR"}
+    {
+        "AND",
+        "BETWEEN",
+        "IS",
+        "ISNULL",
+        "NOTNULL",
+        "NOT",
+        "COLLATE",
+        "AT",
+        "IN",
+        "LIKE",
+        "ILIKE",
+        "GLOB",
+        "SIMILAR",
+    }
 )
 
 Equalities = dict[str, tuple[str, ...]]

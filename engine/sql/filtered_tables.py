@@ -98,7 +98,8 @@ def _after_from(reader: Reader, at: int) -> FilteredTable | None:
         return None
     name, after = found
     start, end, depth = reader.lexemes[at + 1].start, reader.lexemes[after - 1].end, reader.depths[at]
-    is_projected = reader.symbol(after) == ")" and _is_projection(reader, at)
+    projected = _projected(reader, at) if reader.symbol(after) == ")" else set()
+    is_projected = bool(projected)
     after, depth = after + is_projected, depth - is_projected
     alias, after = _alias(reader, after)
     is_joined = reader.word(after) in _JOINS or reader.symbol(after) == ","
@@ -107,16 +108,19 @@ def _after_from(reader: Reader, at: int) -> FilteredTable | None:
         return None
     qualifiers = [(alias or name[-1]).lower()] + [""] * (not is_joined)
     equal = equalities(reader, where + 1, _next(reader, where, depth, _ENDS_WHERE), qualifiers)
+    if is_projected:  # Any other name is an alias, or a column of an outer query.
+        equal = {column: values for column, values in equal.items() if column in projected}
     return FilteredTable(name, start, end, bool(alias) and not is_projected, equal) if equal else None
 
 
-def _is_projection(reader: Reader, at: int) -> bool:
-    """Return whether a FROM ends `FROM (SELECT a, b FROM`, which is how a fragment of a distributed query scans."""
+def _projected(reader: Reader, at: int) -> set[str]:
+    """Return the columns if a FROM ends `FROM (SELECT a, b FROM`, which is how a distributed query scans."""
     select = at - 2
     while select > 0 and reader.symbol(select) == ",":
         select -= 2
     is_first = select > 1 and (reader.word(select - 2), reader.symbol(select - 1)) == ("FROM", "(")
-    return is_first and reader.word(select) == "SELECT" and reader.names(select + 1, at) is not None
+    names = reader.names(select + 1, at) if is_first and reader.word(select) == "SELECT" else None
+    return set(map(str.lower, names or ()))
 
 
 def _alias(reader: Reader, at: int) -> tuple[str, int]:

@@ -14,7 +14,9 @@
 - `store.py` is one shard as its transactions see it. If DuckDB fails to follow the WAL, `supervisor.py` keeps all
   sessions away until the instance has been restarted.
 - Point writes bypass DuckDB: from a transaction's `write_set.py` they go to the shard's `memtable.py`, which is flushed
-  when the shard is accessed in another way. `row_cache.py` has the rows that they read.
+  when the shard is accessed in another way. `row_cache.py` has the rows that they read. Small loads
+  take the same path, and lock their keys as one array of hashes (`batch_locks.py`).
+- Shards have no DuckDB indexes. `key_map.py` finds rows by a key, and `keyed_writes.py` keeps writes from defeating it.
 
 One process runs Python on only one CPU, because DuckDB's module loads neither in free-threaded Python nor in
 subinterpreters.

@@ -1,7 +1,7 @@
 """Rows into shards, in bulk: one pass over a query's rows, dealt to one writer per shard as Arrow.
 
 A reader runs the query and cuts each batch (`scatter.py`); a bounded queue leads to each shard's writer, a thread that
-inserts what arrives through the table's participant.
+inserts what arrives through the table's participant. A small load needs no threads, and may join the memtable.
 Promises: memory is bounded by the queues; the first error of any reader or writer stops them all and is raised; whether
 anything is kept is decided by the caller's transactions, which the writers work in.
 Leaves to others: the query (`insert.py`, `copy_from.py`, `running/defining/tables.py`), the transactions

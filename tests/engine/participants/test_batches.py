@@ -132,6 +132,14 @@ def test_a_batch_that_violates_a_constraint_is_refused_before_its_commit(session
     assert rows(session, "FROM t") == []
 
 
+def test_a_routed_query_sees_a_load_into_a_reference_table(session):
+    session.execute("CREATE TABLE t (id INT PRIMARY KEY, v INT) REFERENCE")
+    session.execute("CREATE TABLE u SHARD BY HASH (k) AS SELECT 1 AS k")
+    for count in range(1, 4):
+        session.execute(load(count, 1))
+        assert rows(session, "SELECT count(*) FROM u, t WHERE k = 1") == [(count,)]
+
+
 def test_a_load_with_a_foreign_key_passes_other_writers_and_is_checked(database):
     database.session().execute("CREATE TABLE parent (id INT PRIMARY KEY)")
     first, second = sessions(database, "(id BIGINT PRIMARY KEY, v INT REFERENCES parent)")

@@ -115,6 +115,7 @@ def test_conditions_that_match_other_values_are_not_narrowed(session):
             *(f"SELECT id FROM t WHERE {condition}" for condition in conditions[1:]),
             "SELECT * FROM (WITH t AS (SELECT 7 AS id, 5 AS v) SELECT v FROM t WHERE id = 7)",
             "SELECT t.id FROM t JOIN t AS u ON t.id = u.id + 1 WHERE u.id = 7",
+            "SELECT v AS id FROM (SELECT v FROM t) AS u WHERE id = 0",
             "SELECT * FROM t AS u(v, tag, id) WHERE id = 0",
             "CREATE TABLE c (id INT PRIMARY KEY, name VARCHAR COLLATE NOCASE)",
             "CREATE INDEX by_name ON c (name)",
