@@ -22,7 +22,7 @@ Step = list[range]
 
 @dataclass(frozen=True, slots=True)
 class RowGroup:
-    """One of DuckDB's. rows: includes the deleted ones. size_bytes: 0 until it is in a file. start: its first rowid."""
+    """A DuckDB row group. rows: includes deleted ones. size_bytes: 0 until it is in a file. start: its first rowid."""
 
     rows: int
     size_bytes: int
@@ -78,7 +78,7 @@ class Policy:
 
 AUTOMATIC = Policy(dead_share=0.1, dead_weight=0.25, small_share=0.25, small_groups=16)
 EAGER = Policy(dead_share=0.01, dead_weight=0, small_share=0, small_groups=2)
-"""That of VACUUM."""
+"""VACUUM uses this policy."""
 
 
 def _packed(groups: Sequence[RowGroup]) -> Iterator[Step]:

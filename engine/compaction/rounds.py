@@ -73,10 +73,8 @@ class Round:
                 yield self._steps.move(table.name, step, wait)
         except ProgrammingError:  # DDL has changed the table.
             return
-        except (
-            IntegrityError,
-            DataError,
-        ) as error:  # A CHECK that depends on a setting, or DuckDB's foreign key.
+        except (IntegrityError, DataError) as error:
+            # The cause is a CHECK that depends on a setting, or DuckDB's foreign key.
             self._history.refused[table.name] = error
 
     def _is_wasteful(self, table: ShardTable) -> bool:

@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
+from ..participants.unique_checks import rows_with_hashes
 from ..storage import duck
-from ..transactions.key_map import TableMaps
+from ..transactions.key_map import KeyMaps, TableMaps
 from ..transactions.mapped_keys import MappedKey, mapped_key
 from .kept import KeptKeys, Unique, Value
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
+    from ..transactions.hash_runs import Words
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +58,20 @@ def shards_with(gateway: Gateway, unique: Unique, values: Collection[Value]) -> 
             duck.rows(connection, query, [*map(list, zip(*values, strict=True))]), np.uint64
         ).ravel()
     # The memtable comes first, because a flush may move its rows to DuckDB at any time.
-    return {
-        shard
-        for shard, store in enumerate(stores)
-        if store.memtable.may_have(table.key, values) or maps[shard].current(key).runs.may_have(hashes).any()
-    }
+    buffered = {shard for shard, store in enumerate(stores) if store.memtable.may_have(table.key, values)}
+    found = {shard for shard, one in enumerate(maps) if one.current(key).runs.may_have(hashes).any()}
+    if len(found) > len(values):  # A map keeps the entry of a row that has moved to another shard.
+        found = {shard for shard in found if _has_live_row(stores[shard].key_maps, maps[shard], key, hashes)}
+    return buffered | found
+
+
+def _has_live_row(shard: KeyMaps, maps: TableMaps, key: MappedKey, hashes: Words) -> bool:
+    """Return False only if it is certain that DuckDB has no row with one of these hashes."""
+    epoch = shard.epoch
+    with shard.connect() as connection:
+        relations = rows_with_hashes(maps.current(key), key, hashes)
+        is_found = any(duck.rows(connection, f"SELECT 1 FROM {rows} LIMIT 1") for rows in relations)
+    return is_found or not shard.is_unchanged(epoch)
 
 
 def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Sequence[Any]]) -> Located | None:

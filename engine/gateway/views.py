@@ -91,9 +91,8 @@ class GatewayViews:
         except Error as error:
             if error.sqlstate != OUT_OF_MEMORY:
                 raise
-            for (
-                sql
-            ) in statements:  # The DDL has committed, and only this connection may exceed the memory limit.
+            # The DDL has committed, and only this connection may exceed the memory limit.
+            for sql in statements:
                 duck.execute(self._instance, sql)
 
     def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:

@@ -45,7 +45,6 @@ if TYPE_CHECKING:
 
 MOST_LOCKED_ROWS = 1 << 23
 """Beyond so many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
-_READ_ROWS = 122_880
 
 
 class LocalBatch:
@@ -95,7 +94,9 @@ class LocalBatch:
     def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
         """Take the keys of the rows in a table. shard: its column with their shard."""
         self._take_selected(
-            duck.arrow_stream(connection, f"SELECT {self._select(shard)} FROM {stage}", None, _READ_ROWS)
+            duck.arrow_stream(
+                connection, f"SELECT {self._select(shard)} FROM {stage}", None, duck.ROW_GROUP_ROWS
+            )
         )
 
     def _select(self, shard: str) -> str:

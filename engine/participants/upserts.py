@@ -135,15 +135,8 @@ def check_upsert(gateway: Gateway, table: Table, sql: str, parameters: Parameter
 
 def listed_values(parts: InsertParts) -> list[list[str | None]] | None:
     """Return the expressions of an INSERT's rows, with None for DEFAULT; or None unless it has a plain VALUES list."""
-    reader, rows = Reader(parts.query), list[list[str | None]]()
-    if parts.by_name or reader.word(0) != "VALUES":
-        return None
-    for start, end in reader.listed(1, reader.end):
-        if reader.symbol(start) != "(" or reader.closing(start) != end - 1:
-            return None
-        values = (reader.value(*span) for span in reader.listed(start + 1, end - 1))
-        rows.append([None if one is None else one.text for one in values])
-    return rows
+    reader = Reader(parts.query)
+    return None if parts.by_name or reader.word(0) != "VALUES" else reader.rows(1)
 
 
 def _clauses(

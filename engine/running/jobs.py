@@ -37,7 +37,7 @@ log = logging.getLogger("duckraft.jobs")
 BATCH_ROWS = 20_000
 """Of a DELETE, which keeps the table's other writers waiting."""
 _MOST_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
-"""While a TTL is behind, a batch that has taken less doubles the next, since finding the oldest rows costs the most."""
+"""While a TTL is behind, each quick batch doubles the next, because finding the oldest rows dominates the cost."""
 _REST = 3
 """After a batch, a TTL job rests so many times as long as the batch took."""
 _TTL_SHARE = 0.1

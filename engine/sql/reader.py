@@ -85,6 +85,16 @@ class Reader:
             return None
         return tuple(lexeme.identifier for lexeme in found)
 
+    def rows(self, start: int) -> list[list[str | None]] | None:
+        """Return the expressions of the rows that end the text, with None for DEFAULT; or None if more follows."""
+        found = []
+        for first, end in self.listed(start, self.end):
+            if self.symbol(first) != "(" or self.closing(first) != end - 1:
+                return None
+            values = (self.value(*span) for span in self.listed(first + 1, end - 1))
+            found.append([None if one is None else one.text for one in values])
+        return found
+
     def value(self, start: int, end: int) -> Piece | None:
         """The expression of a list; None for DEFAULT."""
         return None if end - start == 1 and self.word(start) == "DEFAULT" else self.piece(start, end)

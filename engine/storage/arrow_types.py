@@ -64,10 +64,8 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
         return _uuids(texts)
     if kind in _CERTAIN:
         is_doubtful = compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count
-    else:
-        is_doubtful = _joined(texts)[0].translate(
-            None, b"-0123456789"
-        )  # Arrow also reads hexadecimal numbers.
+    else:  # Arrow would also read hexadecimal numbers.
+        is_doubtful = _joined(texts)[0].translate(None, b"-0123456789")
     if is_doubtful:
         raise ValueError(kind)
     return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])

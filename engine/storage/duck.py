@@ -60,6 +60,9 @@ STORAGE_VERSION = "v2.0.0"
 In earlier versions, a checkpoint that frees a row group renumbers all later rows.
 """
 
+ROW_GROUP_ROWS = 122_880
+"""A full row group of a table has so many rows."""
+
 FIRST_NEW_ROW = 36028797018960000
 """From here on DuckDB numbers the rows that the running transaction has added, until it commits: also those that were
 there, and of which it has changed a column with an index."""

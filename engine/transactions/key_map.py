@@ -175,10 +175,8 @@ class TableMaps:
                 runs, covered = known.runs, known.covered
                 with self._owner.connect() as connection:
                     for hashes, rowids, end in hashed_rows(connection, self.name, key, known.covered):
-                        runs, covered = (
-                            runs.with_rows(hashes, rowids, self._owner.scratch()),
-                            max(covered, end),
-                        )
+                        runs = runs.with_rows(hashes, rowids, self._owner.scratch())
+                        covered = max(covered, end)
                 known = KeyMap(self.name, runs, covered)
                 self._maps[key] = commits, known
                 self._history[key].append((self._owner.changed_at, covered))
@@ -217,9 +215,8 @@ class TableMaps:
                 known = self._maps[key][1]
                 covered = known.covered
                 if covered and not self._has_row(f"rowid >= {covered - 1}"):
-                    covered = self._rows(f"SELECT coalesce(system.main.max(rowid) + 1, 0) FROM {self.name}")[
-                        0
-                    ][0]
+                    query = f"SELECT coalesce(system.main.max(rowid) + 1, 0) FROM {self.name}"
+                    ((covered,),) = self._rows(query)
                     has_uncovered = True
                 live = [
                     one

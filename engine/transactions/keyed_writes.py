@@ -51,7 +51,7 @@ class Effect:
 
 
 def effect_of(sql: str) -> Effect:
-    """Return that of a statement for a shard. The target of a plain INSERT is left out."""
+    """Return the effect of a statement for a shard. The target of a plain INSERT is left out."""
     if not _MAY_CHANGE_ROWS.search(sql):
         return Effect(inserts=True)
     return _effect(sql)

@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from .hash_runs import Words
 
-_BATCH_ROWS = 122_880
 _CHUNK_ROWS = 1 << 21
 
 
@@ -61,7 +60,7 @@ class MappedKey:
 
 
 def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
-    """Return that of a unique key, or of some columns."""
+    """Return the mapped key for a unique key, or for some columns."""
     columns = tuple(map(str.lower, key.columns if isinstance(key, UniqueKey) else key))
     known = {column.name.lower(): column for column in table.columns}
     expressions, condition = (key.parts, key.condition) if isinstance(key, UniqueKey) else (key, "")
@@ -78,7 +77,7 @@ def hides_rowid(table: Table) -> bool:
 
 
 def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
-    """Return those of a table, the unique ones first. A table has none if one of its columns hides DuckDB's rowid."""
+    """Return a table's mapped keys, the unique ones first. It has none if one of its columns hides DuckDB's rowid."""
     if hides_rowid(table):
         return ()
     indexed = [index.columns for index in table.indexes if all(index.columns)]
@@ -95,9 +94,9 @@ def hashed_rows(
     """
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
     batches: list[pa.RecordBatch] = []
-    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS, is_plain=True):
+    for batch in duck.arrow_stream(connection, query, None, duck.ROW_GROUP_ROWS, is_plain=True):
         batches += [batch] if batch.num_rows else []
-        if len(batches) * _BATCH_ROWS >= _CHUNK_ROWS:
+        if len(batches) * duck.ROW_GROUP_ROWS >= _CHUNK_ROWS:
             yield _chunk(batches)
             batches = []
     if batches:

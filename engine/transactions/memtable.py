@@ -187,8 +187,8 @@ class Memtable:
         with interruption.undisturbed(), self._key_maps.connect() as connection, self.cache.changing(writes):
             # An interrupt may have come just after the COMMIT of the last attempt.
             if not is_retry or shard.last_applied(connection, number) < sequence:
-                duck.execute(connection, "BEGIN")
                 keyed = KeyedWrites(self._key_maps, connection)
+                keyed.begin()
                 for operation in writes.batched(number):
                     keyed.apply(operation)
                 shard.note_applied(connection, number, sequence)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..errors import invariant
 from ..lazy import dataclass
-from ..storage import shard
+from ..storage import duck, shard
 from ..storage.operations import Operation
 from ..storage.row_writes import Field, Key, RowWrites
 from ..storage.rows import CHUNK_BYTES, arrow_rows, coalesced
@@ -32,7 +32,6 @@ ENTRY_BYTES = 200
 """What a row takes besides its values: its tuple, its key, and the entry of a dictionary."""
 _BATCH_BYTES = 4096
 """What a batch takes besides its buffers."""
-_JOINED_ROWS = 122_880
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -93,7 +92,7 @@ class Batches:
     def operations(self) -> Iterator[Operation]:
         """Yield as few statements as possible that insert the rows."""
         for (sql, _), group in groupby(self.inserts, key=lambda one: (one[0], one[1].schema)):
-            joined = coalesced((rows for _, rows in group), _JOINED_ROWS, CHUNK_BYTES)
+            joined = coalesced((rows for _, rows in group), duck.ROW_GROUP_ROWS, CHUNK_BYTES)
             yield Operation(sql, rows=arrow_rows(list(joined), compresses=False))
 
 

@@ -182,7 +182,7 @@ def test_a_server_that_cannot_recover_exits_and_has_lost_nothing(tmp_path: Path)
     server = Process([str(tmp_path)], ("-c", _UNRECOVERABLE))
     try:
         with server.connect() as connection:
-            connection.execute("INSERT INTO t FROM range(10)")
+            connection.execute("INSERT INTO t FROM range(40000)")  # Fewer rows would stay in the memtable.
         errors = server.process.communicate(timeout=60)[1]
     finally:
         server.process.kill()
@@ -190,4 +190,4 @@ def test_a_server_that_cannot_recover_exits_and_has_lost_nothing(tmp_path: Path)
     assert "Input/output error" in errors
     assert "Check the disk" in errors
     with Database.open(tmp_path) as database:
-        assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(10,)]
+        assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(40000,)]

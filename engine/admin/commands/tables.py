@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
+from contextlib import closing
 
 from ...catalog.model import LOCAL_NODE, Table
 from ...constraints.verification import unmapped_rows, verifications
@@ -58,12 +58,13 @@ def _unmapped_rows(call: Call, table: Table) -> int | None:
         return None
     client = Client(node=LOCAL_NODE if gateway.cluster is None else gateway.cluster.node)
     for group in table.groups:
-        # A group of an earlier release has neither the command nor key maps.
-        with (
-            closing(gateway.groups.open_session(group, client, _CONNECT_S)) as session,
-            suppress(ProgrammingError),
-        ):
-            found = session.execute(f"CHECK TABLE {user_table(table)}").fetchall()
+        with closing(gateway.groups.open_session(group, client, _CONNECT_S)) as session:
+            try:
+                found = session.execute(f"CHECK TABLE {user_table(table)}").fetchall()
+            except ProgrammingError as error:
+                if error.sqlstate != "42601":
+                    raise
+                continue  # A group of an earlier release has neither the command nor key maps.
             counts += [count for *_, kind, _, count, _ in found if kind == _KEY_MAP]
     return sum(counts) if counts else None
 

@@ -137,9 +137,8 @@ class AlteredKeys:
         if key.kind is not KeyKind.INDEX:
             check_constraint(gateway, table, key.kind, key.columns)
             return False
-        for shard, home in enumerate(
-            table.placements
-        ):  # Any index may use the column through a generated one.
+        # Any index may use the column through a generated one.
+        for shard, home in enumerate(table.placements):
             check_local_index(gateway, writers[home].connection, table, key, shard)
         return True
 

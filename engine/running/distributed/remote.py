@@ -210,9 +210,8 @@ class RemoteParticipant:
     def placement(self, table: Table) -> str:
         if not table.shard_key:
             return placement_sql(table)
-        if (
-            self._placement is None or self._placement[0] is not table
-        ):  # A group ignores one that is outdated.
+        # Caching is safe, because a group ignores an outdated placement.
+        if self._placement is None or self._placement[0] is not table:
             self._placement = table, str(self._call(self._loaded_groups(table)[0], "placement", table))
         return self._placement[1]
 

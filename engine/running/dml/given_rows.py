@@ -102,19 +102,12 @@ def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
     """The rows of a VALUES list as select lists of the types of their columns; None if they do not fit these."""
     table = gateway.find_placed(parts.name)
     known = {one.column.name.lower(): one for one in insertable_columns(gateway, table)} if table else {}
-    columns = [known.get(name.lower()) for name in parts.columns or known]
-    reader = Reader(parts.body)
-    found = []
-    for first, end in reader.listed((reader.find(0, "VALUES") or 0) + 1, reader.end):
-        spans = reader.listed(first + 1, end - 1)
-        if reader.closing(first) != end - 1 or len(spans) != len(columns):
-            return None
-        casts = []
-        for span, column in zip(spans, columns, strict=True):
-            if column is None:
-                return None
-            value = reader.value(*span)
-            text = value.text if value is not None else column.default or "NULL"
-            casts.append(f"CAST(({text}\n) AS {column.column.type})")
-        found.append(", ".join(casts))
-    return found
+    names, reader = [name.lower() for name in parts.columns or known], Reader(parts.body)
+    rows = reader.rows((reader.find(0, "VALUES") or 0) + 1)
+    if rows is None or not known.keys() >= set(names) or any(len(row) != len(names) for row in rows):
+        return None
+
+    def typed(name: str, value: str | None) -> str:
+        return f"CAST(({value or known[name].default or 'NULL'}\n) AS {known[name].column.type})"
+
+    return [", ".join(map(typed, names, row)) for row in rows]

@@ -143,7 +143,7 @@ def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
 
 
 def _feed(
-    batches: Iterator[tuple[int, pa.RecordBatch]],
+    batches: Iterator[_Placed],
     lanes: dict[int, _Lane],
     failed: threading.Event,
     *,
@@ -171,9 +171,7 @@ def _feed(
             lane.join()
 
 
-def _pieces(
-    job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None
-) -> Iterator[tuple[int, pa.RecordBatch]]:
+def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None) -> Iterator[_Placed]:
     """(shard, rows) pieces of the query's result, in order.
 
     With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.

@@ -54,9 +54,8 @@ def _may_help(context: Context, sql: str, shard: int | None) -> bool:
         if table is not None and (table.unique_keys or table.indexes):
             maps = (gateway.transactions.stores[one].key_maps.of(table.key) for one in _shards(table, shard))
             if any(one is not None and one.is_large() for one in maps):
-                return not context.borrowed and not gateway.sequences.may_draw(
-                    sql
-                )  # It may have to run again.
+                # The query may have to run again, so it must not consume anything.
+                return not context.borrowed and not gateway.sequences.may_draw(sql)
     return False
 
 

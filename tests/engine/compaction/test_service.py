@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.compaction import service
+from duckraft.engine.compaction import service, steps
 from duckraft.engine.compaction.service import Compactor
 from duckraft.engine.database import Database
 from tests.engine.gateway.support import error_of, rows
@@ -171,6 +171,26 @@ def test_space_returns_under_steady_readers(on_disk, monkeypatch):
         reader.result()
     assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
     until(lambda: on_disk.gateway.shared(Compactor)._thread is None)
+
+
+def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypatch, caplog):
+    begin_move = steps._begin_move
+
+    def failing(connection, table, step):
+        count = begin_move(connection, table, step)
+        if count > 1:  # These are the table's rows, and not the shard's identity.
+            monkeypatch.setattr(steps, "_begin_move", begin_move)
+            raise ZeroDivisionError
+        return count
+
+    monkeypatch.setattr(steps, "_begin_move", failing)
+    monkeypatch.setattr(service, "PERIOD_S", 0.01)
+    monkeypatch.setattr(service, "_LONGEST_REST_S", 0.01)
+    session = thin_out(on_disk.session(), count=100_000)
+    until(lambda: stored(on_disk) == (50_000, 1))
+    assert on_disk.gateway.shared(Compactor).rounds["failed"] == 1
+    assert "Traceback" in caplog.text
+    assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
 
 
 def test_the_row_groups_of_many_checkpoints_are_merged_in_order(on_disk, monkeypatch):

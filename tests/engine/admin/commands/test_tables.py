@@ -107,7 +107,8 @@ def test_values_that_only_look_alike_are_no_duplicates(session):
         "CREATE TABLE pairs (id INT, a VARCHAR COLLATE NOCASE, b VARCHAR, UNIQUE (a, b)) SHARD BY HASH (id)"
     )
     session.execute("INSERT INTO pairs VALUES (1, 'x, y', 'z'), (2, 'x', 'y, z'), (3, 'X', 'y, z')")
-    assert [row[4] for row in rows(session, "CHECK TABLE pairs")] == ["ok"] * 2
+    assert [row[4] for row in rows(session, "CHECK TABLE pairs") if row[3] != "KEY MAP"] == ["ok"]
+    assert violated(session, "pairs") == []
 
 
 def test_it_follows_the_search_path(session):
