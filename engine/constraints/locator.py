@@ -13,7 +13,8 @@ from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
 from ..participants.unique_checks import rows_with_hashes
 from ..storage import duck
-from ..transactions.key_map import KeyMaps, TableMaps
+from ..transactions.duckdb_hash import hash_value, is_computable
+from ..transactions.key_map import Connect, KeyMaps, TableMaps
 from ..transactions.mapped_keys import MappedKey, mapped_key
 from .kept import KeptKeys, Unique, Value
 
@@ -44,25 +45,30 @@ def maps_of(gateway: Gateway, unique: Unique) -> tuple[MappedKey, list[TableMaps
 
 def shards_with(gateway: Gateway, unique: Unique, values: Collection[Value]) -> set[int] | None:
     """Return the shards that may have one of the values, or None if that is unknown."""
-    import numpy as np
-
     if not values or (mapped := maps_of(gateway, unique)) is None:
         return None
     (key, maps), table = mapped, unique.key.table
     stores = [gateway.transactions.stores[number] for number in table.placements]
-    parts = [unique.key.read(at, f"v{at}") for at in range(len(key.parts))]
-    given = ", ".join(f"unnest(?::VARCHAR[]) AS v{at}" for at in range(len(parts)))
-    with stores[0].key_maps.connect() as connection:
-        query = f"SELECT {key.hash_of(parts)} FROM (SELECT {given})"
-        hashes = np.array(
-            duck.rows(connection, query, [*map(list, zip(*values, strict=True))]), np.uint64
-        ).ravel()
+    hashes = _hashes(unique, key, values, stores[0].key_maps.connect)
     # The memtable comes first, because a flush may move its rows to DuckDB at any time.
     buffered = {shard for shard, store in enumerate(stores) if store.memtable.may_have(table.key, values)}
     found = {shard for shard, one in enumerate(maps) if one.current(key).runs.may_have(hashes).any()}
     if len(found) > len(values):  # A map keeps the entry of a row that has moved to another shard.
         found = {shard for shard in found if _has_live_row(stores[shard].key_maps, maps[shard], key, hashes)}
     return buffered | found
+
+
+def _hashes(unique: Unique, key: MappedKey, values: Collection[Value], connect: Connect) -> Words:
+    import numpy as np
+
+    if is_computable(key, connect):
+        return np.array([hash_value(key, value) for value in values], np.uint64)
+    parts = [unique.key.read(at, f"v{at}") for at in range(len(key.parts))]
+    given = ", ".join(f"unnest(?::VARCHAR[]) AS v{at}" for at in range(len(parts)))
+    query = f"SELECT {key.hash_of(parts)} FROM (SELECT {given})"
+    with connect() as connection:
+        rows = duck.rows(connection, query, [*map(list, zip(*values, strict=True))])
+    return np.array(rows, np.uint64).ravel()
 
 
 def _has_live_row(shard: KeyMaps, maps: TableMaps, key: MappedKey, hashes: Words) -> bool:

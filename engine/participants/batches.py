@@ -79,7 +79,7 @@ class LocalBatch:
         unique = [[named[name] for name in key.columns] for key in self._unique]
         if (
             all(kind.name in TYPES for kind in self._types)
-            and all(is_computable(key, connect) for key in self._unique)
+            and all(TYPES.issuperset(key.types) and is_computable(key, connect) for key in self._unique)
             and not any(column.null_count for columns in unique for column in columns)
         ):
             shard_key = [named[name.lower()] for name in self._table.shard_key]

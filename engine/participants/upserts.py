@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
 _POSITION = '"duckraft position"'
+WHOLE_ROW = "system.main.struct_pack(*COLUMNS(*))"
+"""`SELECT t FROM t` would call a user's macro of this name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +60,7 @@ def merge_sql(
         rest = _requalified(rest, new)
     return (
         f"{parts.prefix}MERGE INTO {user_table(table)} AS {quote_identifier(parts.alias or table.name)}"
-        f' USING (SELECT {new} FROM {rows} AS {new}) AS "duckraft new" {rest}'
+        f' USING (SELECT {WHOLE_ROW} AS {new} FROM {rows}) AS "duckraft new" {rest}'
     )
 
 

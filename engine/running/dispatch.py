@@ -342,7 +342,7 @@ def _reserve_drawn(context: Context, statement: Statement) -> None:
 
 def _check(context: Context, statement: Statement) -> None:
     """Raise errors.Error if it would take too long, or the session's client may not."""
-    nesting.check(statement.written, partial(duck.parse, context.connections.gateway))
+    nesting.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
     permission.admit(context, statement)
 
 

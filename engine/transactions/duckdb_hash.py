@@ -1,12 +1,15 @@
-"""`MappedKey.hash_of` without a query, for keys of integers and UUIDs. A query costs as much as a whole small batch.
+"""`MappedKey.hash_of` without a query, which costs as much as a whole small batch.
 
-DuckDB does not promise its hash, so each list of types is compared with DuckDB's results before it is used.
+It takes columns of integers and UUIDs, and single values that may also be texts. DuckDB does not promise its hash,
+so each list of types is compared with DuckDB's results before it is used.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import reduce
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from ..sharding.arrow_keys import TYPES, halves
 from ..sharding.stable_hash import MASK_32, MASK_64
@@ -20,13 +23,14 @@ if TYPE_CHECKING:
     from .hash_runs import Words
 
 _MULTIPLIER = 0xD6E8_FEB8_6659_FD93
+_TEXT_SEED, _LENGTH_MULTIPLIER = 0xE17A_1465, 0xC6A4_A793_5BD1_E995
 _SAMPLE_ROWS = 256
 _agrees: dict[tuple[str, ...], bool] = {}
 
 
 def is_computable(key: MappedKey, connect: Connect) -> bool:
     """Return whether this module gives DuckDB's hashes for a key. Raises errors.Error."""
-    if not (key.is_plain and TYPES.issuperset(key.types)):
+    if not (key.is_plain and {*key.types} - {"VARCHAR"} <= TYPES):
         return False
     if key.types not in _agrees:
         values = (f"{_sample(kind, at)} AS {key.parts[at]}" for at, kind in enumerate(key.types))
@@ -36,25 +40,39 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
                 connection, f"SELECT *, {key.row_hash} FROM ({rows})", None, _SAMPLE_ROWS
             )
         *columns, hashes = batch.columns
-        _agrees[key.types] = bool((hash_columns(key, columns) == words_of(hashes)).all())
+        if "VARCHAR" in key.types:
+            own = [hash_value(key, row) for row in zip(*(one.to_pylist() for one in columns), strict=True)]
+        else:
+            own = hash_columns(key, columns).tolist()
+        _agrees[key.types] = own == words_of(hashes).tolist()
     return _agrees[key.types]
 
 
 def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:
-    """Return the hash of each row, from the columns of the key. They must have no NULL."""
+    """Return the hash of each row, from the columns of the key. They must have no NULL and no text."""
     hashes: Words = _hash(key.types, list(map(halves, columns, key.types)))
     return hashes
 
 
 def hash_value(key: MappedKey, value: Sequence[Any]) -> int:
-    """Return the hash of one value, whose parts are Python's integers and UUIDs."""
-    return int(_hash(key.types, [(int(part) & MASK_64, int(part) >> 64) for part in value]))
+    """Return the hash of one value, whose parts are Python's integers, UUIDs and strings, or their texts."""
+    numbers = map(_number, key.types, value)
+    return int(_hash(key.types, [(number & MASK_64, number >> 64) for number in numbers]))
+
+
+def _number(kind: str, part: Any) -> int:
+    if kind != "VARCHAR":
+        return int(UUID(part) if kind == "UUID" and isinstance(part, str) else part)
+    data = part.encode(errors="surrogatepass")
+    words = (int.from_bytes(data[at : at + 8], "little") for at in range(0, len(data), 8))
+    start = _TEXT_SEED ^ len(data) * _LENGTH_MULTIPLIER & MASK_64
+    return reduce(lambda state, word: (state ^ word) * _MULTIPLIER & MASK_64, words, start)
 
 
 def _hash(types: Sequence[str], parts: Sequence[tuple[Any, Any]]) -> Any:
     result: Any = 0
     for kind, (low, high) in zip(types, parts, strict=True):
-        own = _mix(low if kind in ("BIGINT", "UBIGINT", "UUID") else low & MASK_32)
+        own = _mix(low if kind in ("BIGINT", "UBIGINT", "UUID", "VARCHAR") else low & MASK_32)
         result = _round(result) ^ (own ^ _mix(high ^ 1 << 63) if kind == "UUID" else own)
     return result | 1
 
@@ -69,7 +87,9 @@ def _round(word: Any) -> Any:
 
 
 def _sample(kind: str, seed: int) -> str:
-    """Return SQL for values of a type with all magnitudes and signs."""
+    """Return SQL for values of a type with all magnitudes, signs and lengths."""
+    if kind == "VARCHAR":
+        return f"system.main.left(system.main.repeat(r.i + {seed} || 'é', 100), r.i)"
     if kind == "UUID":
         return f"CAST(system.main.md5(CAST(r.i + {seed} AS VARCHAR)) AS UUID)"
     magnitude = f"CAST(system.main.hash(r.i, {seed}) AS HUGEINT) >> r.i % 64"

@@ -25,9 +25,8 @@ from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
-    import pyarrow as pa
-
     from ...participants.interface import Remote
+    from .handed_rows import HandedRows
 
 PROFILING = "duckraft_profiling"
 """The key of the setting by which a session has all its connections keep their profiles, or no longer."""
@@ -58,7 +57,7 @@ class SessionConnections:
         self.settings_version = settings_version
         self._may_read_files: bool | None = True
         """None if only some of them may: a failed transaction was in the way."""
-        self.gateway = self._new_gateway()
+        self._gateway = self._new_gateway()
         self._profiled: duck.Connection | None = None
         self._watched: list[duck.Connection] = []
         self._shards: dict[int, duck.Connection] = {}
@@ -74,12 +73,17 @@ class SessionConnections:
         """As `run_returning` takes it, for the change that runs."""
         self.remote: Remote | None = None
         """The participant for distributed tables, in a database that has replication groups."""
-        self.handed_rows: pa.RecordBatchReader | None = None
+        self.handed_rows: HandedRows | None = None
         """What the running statement reads as the table HANDED_IN."""
-        self.coordinators_rows: pa.RecordBatchReader | None = None
-        """In a replication group: the rows that the running statement reads as `storage.rows.HANDED_IN`."""
         self.prefers_reference = False
         """Whether tables that are made without a word about sharding are reference tables."""
+
+    @property
+    def gateway(self) -> duck.Connection:
+        """The connection to the gateway. Only the thread that runs the session's statement may ask for it."""
+        if self.handed_rows is not None:
+            self.handed_rows.register(self._gateway)
+        return self._gateway
 
     def reconnect(self, instance: duck.Connection) -> None:
         """Replace the connections that a restart has closed, and keep their settings. Raises errors.Error."""
@@ -88,7 +92,7 @@ class SessionConnections:
         self._watched.clear()
         self.on_interrupt.clear()
         self.snapshots.release("ROLLBACK")
-        self.gateway = self._new_gateway()
+        self._gateway = self._new_gateway()
         for key, (sql, parameters) in list(self._settings.items()):
             try:
                 duck.execute(self.gateway, sql, parameters)
@@ -187,7 +191,7 @@ class SessionConnections:
         successor = self._new_gateway()
         for sql, parameters in self._settings.values():
             duck.execute(successor, sql, parameters)
-        given, self.gateway = self.gateway, successor
+        given, self._gateway = self.gateway, successor
         self.snapshots.leave(given)
         self.on_interrupt.clear()  # Streams go with the connection that reads them.
         return given
@@ -236,7 +240,7 @@ class SessionConnections:
 
     def interrupt(self) -> None:
         """Stop what any of the connections is doing."""
-        for connection in (self.gateway, *list(self._shards.values())):
+        for connection in (self._gateway, *list(self._shards.values())):
             duck.interrupt(connection)
         for tell in list(self.on_interrupt):
             tell()
@@ -245,6 +249,6 @@ class SessionConnections:
         """Close them all, but for those that were given away. An open transaction is rolled back."""
         with suppress(Error):
             self.transactions.roll_back()
-        for connection in (self.gateway, *self._shards.values()):
+        for connection in (self._gateway, *self._shards.values()):
             connection.close()
         self._shards.clear()

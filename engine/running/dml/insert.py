@@ -127,7 +127,7 @@ def _load(
     locked: WriteTarget | None,
 ) -> Result:
     """Run an INSERT whose rows are computed at the gateway."""
-    connection, participant = connections.gateway, participant_of(gateway, connections, table)
+    participant = participant_of(gateway, connections, table)
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     is_staged = connections.transactions.keys.on_staged is not None
     is_batch = locked is not None and locked.is_batch
@@ -138,6 +138,7 @@ def _load(
     if is_repeatable and (job := checked.get(table, sql)) is not None:
         with at_position(None):
             return load_all(gateway, connections, replace(job, parameters=parameters), locked)
+    connection = connections.gateway
     with staging(connection, table, columns, parts) as target:
         if not parts.is_values:
             # DuckDB checks names, types and the number of columns before a row moves.

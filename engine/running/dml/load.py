@@ -211,20 +211,21 @@ def _numbered(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
 ) -> Generator[pa.RecordBatch, None, None]:
     """The rows with their shard numbers last, in batches of at most about `BATCH_ROWS`, none of them empty."""
-    uploaded = connections.coordinators_rows
+    handed = connections.handed_rows
     if (
-        uploaded is not None
+        handed is not None
+        and handed.is_from_coordinator
         and HANDED_IN in job.query
-        and are_placed(uploaded.schema, job.table, job.columns)
+        and are_placed(handed.schema, job.table, job.columns)
     ):
-        for batch in uploaded:
+        for batch in handed.take():
             interruption.check()
             if batch.num_rows:
                 yield _placed(job, batch.drop_columns(UNPLACED)) if UNPLACED in batch.schema.names else batch
         return
     most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
-    if (handed := connections.handed_rows) is not None and _are_ready(job, handed.schema):
-        for batch in coalesced(_validated(handed), BATCH_ROWS, most_bytes):
+    if handed is not None and _are_ready(job, handed.schema):
+        for batch in coalesced(_validated(handed.take()), BATCH_ROWS, most_bytes):
             placed = _placed(job, named := batch.rename_columns(job.columns))
             yield (
                 placed

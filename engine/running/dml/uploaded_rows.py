@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ...errors import Error
+from ...gateway.connections.handed_rows import HandedRows
 from ...participants.markers import is_coordinator
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
-from ...storage.arriving import arriving
-from ...storage.rows import HANDED_IN
 from ..context import Context
 from .temporary import keep_up
 
@@ -21,13 +22,16 @@ def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Re
     """What `run` returns, while there are `rows` to read, once, as the table HANDED_IN. Raises errors.Error."""
     keep_up(context)  # Before these rows are there, which DuckDB lists as a temporary view.
     connections = context.connections
-    with arriving(connections.gateway, HANDED_IN, rows.schema, rows):
-        connections.coordinators_rows = rows if is_coordinator(context.gateway, context.client) else None
-        connections.handed_rows = rows
+    with ExitStack() as cleanup:
+        connections.handed_rows = handed = HandedRows(
+            rows, cleanup, is_from_coordinator=is_coordinator(context.gateway, context.client)
+        )
         try:
             result = run()
+        except Error as error:
+            raise handed.refusal or error from None
         finally:
-            connections.handed_rows = connections.coordinators_rows = None
+            connections.handed_rows = None
         if not result.keep(BATCH_ROWS):  # A query reads them for as long as its own rows come.
             result.move(context.gateway.scratch.path)
         result.check()

@@ -100,14 +100,15 @@ def room_for(
 
     parameters: of the whole statement. Raises errors.Error.
     """
-    tables = _sharded_tables(gateway, query)
+    if not (tables := _sharded_tables(gateway, query)):
+        yield
+        return
     with closing(_Funnels(connections.gateway, tables)) as funnels:
-        if tables:
-            text, read = number_parameters(query), _bytes_in(gateway, tables)
-            if gateway.shared(_Room).is_short(
-                connections, text, parameters_in(text, parameters), read, is_final=True
-            ):
-                funnels.open()
+        text, read = number_parameters(query), _bytes_in(gateway, tables)
+        if gateway.shared(_Room).is_short(
+            connections, text, parameters_in(text, parameters), read, is_final=True
+        ):
+            funnels.open()
         yield
 
 

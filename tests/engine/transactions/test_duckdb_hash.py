@@ -5,6 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 from uuid import UUID
 
+import pytest
+
 from duckraft.engine.sharding.arrow_keys import TYPES
 from duckraft.engine.storage import duck
 from duckraft.engine.transactions import duckdb_hash
@@ -27,6 +29,15 @@ def test_it_agrees_with_this_version_of_duckdb():
         assert duck.rows(connection, f"SELECT {key.hash_of('???')}", value) == [
             (duckdb_hash.hash_value(key, value),)
         ]
+
+
+@pytest.mark.parametrize("text", ["", "\0", "12345678", "twelve bytes", "a\0🦆" * 300])
+def test_a_value_may_be_given_as_texts(text):
+    key, value = key_of("INTEGER", "VARCHAR", "UUID"), ["-5", text, str(UUID("f1" * 16))]
+    assert duckdb_hash.is_computable(key, connect)
+    with connect() as connection:
+        ((expected,),) = duck.rows(connection, f"SELECT {key.hash_of('???')}", value)
+    assert duckdb_hash.hash_value(key, value) == expected
 
 
 def test_another_hash_is_noticed(monkeypatch):

@@ -20,6 +20,7 @@ from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....participants.interface import Participant
 from ....participants.unique_checks import keys_on_shards
+from ....participants.upserts import WHOLE_ROW
 from ....shards.binding import view_name
 from ....shards.definitions import Constraint, constraint_called
 from ....shards.elsewhere import empty_table
@@ -96,7 +97,7 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     prefix, conflict = parts.prefix, parse_conflict(parts.tail)
     if conflict is not None:
         update = (
-            f"UPDATE {target} SET {conflict.sets}\nFROM (SELECT excluded FROM {name} AS excluded)"
+            f"UPDATE {target} SET {conflict.sets}\nFROM (SELECT {WHOLE_ROW} AS excluded FROM {name})"
             f" WHERE {conflict.condition or 'true'}\nRETURNING 1"
         )
         prefix = f'{prefix + "," if prefix.strip() else "WITH"} "duckraft conflict" AS ({update}) '

@@ -180,10 +180,10 @@ def test_cancelling_stops_the_parts_of_other_nodes(nodes: Members, session: Sess
 
     canceller = threading.Thread(target=cancel)
     canceller.start()
+    # DuckDB notices an interrupt only between vectors, so there are many cheap ones.
+    distance = "levenshtein(repeat('a', 100), repeat('b', 100 + (a.k + b.k) % 7))"
     with pytest.raises(QueryCanceledError):
-        session.execute(
-            "SELECT g, sum(levenshtein(repeat('a', 3000), repeat('b', 3000 + k % 7))) FROM t GROUP BY g"
-        ).fetchall()
+        session.execute(f"SELECT g, sum({distance}) FROM t a JOIN t b USING (g) GROUP BY g").fetchall()
     canceller.join()
     wait_for(lambda: gone(nodes))
 

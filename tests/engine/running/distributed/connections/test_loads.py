@@ -46,10 +46,13 @@ def check_all_rows_are_found_by_key(both: Both) -> None:
 )
 def test_only_the_coordinator_computes_where_rows_belong(both: Both, clause: str) -> None:
     both.create("t", COLUMNS.replace("PRIMARY KEY", "") if "EVENLY" in clause else COLUMNS, clause)
-    with patch.object(Load, "numbered_query", autospec=True, side_effect=Load.numbered_query) as numbered:
+    with (
+        patch.object(Load, "numbered_query", autospec=True, side_effect=Load.numbered_query) as in_sql,
+        patch.object(load, "_placed", wraps=load._placed) as in_arrow,
+    ):
         both.change(INSERT)
-    tables = [call.args[0].table for call in numbered.call_args_list]
-    assert [table.is_distributed for table in tables if table.name == "t"] == [True]
+    tables = [call.args[0].table for call in in_sql.call_args_list + in_arrow.call_args_list]
+    assert {table.is_distributed for table in tables if table.name == "t"} == {True}
     check_all_rows_are_found_by_key(both)
 
 
