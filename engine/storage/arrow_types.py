@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -23,6 +24,7 @@ _CERTAIN = {
 """The texts of each type that mean the same to Arrow and to DuckDB, in any session.
 
 Integers and UUIDs are checked without a pattern, since compiling one takes as long as parsing a small batch."""
+_ONLY_ONES = bytes.maketrans(b"0123456789", b"1" * 10)
 _HYPHENS = (8, 13, 18, 23)
 _TYPES: Mapping[str, pa.DataType] = {
     "SMALLINT": pa.int16(),
@@ -63,12 +65,22 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
     if kind == "UUID":
         return _uuids(texts)
     if kind in _CERTAIN:
-        is_doubtful = compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count
+        is_doubtful = not _are_certain(texts, kind)
     else:  # Arrow would also read hexadecimal numbers.
         is_doubtful = _joined(texts)[0].translate(None, b"-0123456789")
     if is_doubtful:
         raise ValueError(kind)
     return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])
+
+
+def _are_certain(texts: pa.Array, kind: str) -> bool:
+    """Return whether all texts match their type's pattern. If they differ only in digits, the first one decides."""
+    if kind in ("DATE", "TIMESTAMP") and len(texts) and not texts.null_count:
+        data, lengths = _joined(texts)
+        width, shapes = int(lengths[0]), data.translate(_ONLY_ONES)
+        if width and (lengths == width).all() and shapes == shapes[:width] * len(texts):
+            return b"0" not in data[::width] and bool(re.fullmatch(_CERTAIN[kind].encode(), data[:width]))
+    return not compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count
 
 
 def _uuids(texts: pa.Array) -> pa.Array:

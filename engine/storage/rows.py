@@ -102,10 +102,8 @@ def _arrow_chunks(batches: Iterable[pa.RecordBatch], whole: bool) -> Iterator[Ro
 
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
     """Some batches of one schema, at least one."""
-    size = sum(batch.nbytes for batch in batches)
-    return Rows(
-        "arrow", b"".join(stream_pieces(batches, compresses=compresses and size >= _COMPRESSED_FROM_BYTES))
-    )
+    compresses = compresses and sum(batch.nbytes for batch in batches) >= _COMPRESSED_FROM_BYTES
+    return Rows("arrow", b"".join(stream_pieces(batches, compresses=compresses)))
 
 
 def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False) -> list[Piece]:

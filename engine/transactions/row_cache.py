@@ -35,6 +35,7 @@ PAGE_BITS = 10
 _PAGE_BYTES = 500
 _SETTLED_MISSES = 8
 """After so many misses with no other kind of write to a table, its cached rows are likely to stay for a while."""
+_MAPPED_MISSES = 64
 _CHEAP_PAGE = 6.0
 """A page that costs no more than so many single rows is read for its first miss, as long as there is room."""
 _SMOOTHING = 0.25
@@ -295,7 +296,7 @@ class RowCache:
             if maps is None
             else next((one for one in maps.keys if one.parts == names and one.is_plain), None)
         )
-        if maps is None or mapped is None or not maps.is_large():
+        if maps is None or mapped is None or not (maps.is_large() or self._keeps_missing(layout, key)):
             return None
         from .duckdb_hash import hash_value, is_computable  # Late: it loads the sharding strategies.
 
@@ -306,6 +307,11 @@ class RowCache:
                 f"SELECT {mapped.hash_of([f'?::{kind}' for _, kind in layout.key])}", list(key)
             )
         return maps.current(mapped).candidates(hashes)
+
+    def _keeps_missing(self, layout: RowLayout, key: Key) -> bool:
+        """Return whether even a small table gains from a map, which finds a free key without a query."""
+        table = self._tables.get(layout.name)
+        return type(key[-1]) is not int and table is not None and table.misses > _MAPPED_MISSES
 
     def _read_pages(self, layout: RowLayout, key: Key, numbers: range) -> dict[Key, _Block]:
         last = len(key) - 1

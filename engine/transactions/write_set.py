@@ -140,7 +140,7 @@ class WriteSet:
     def append(self, table: TableKey, batches: Batches) -> None:
         """Insert rows whose keys are known to be free."""
         self._append(table, batches)
-        self.size_bytes += sum(_BATCH_BYTES + rows.nbytes for _, rows in batches.inserts)
+        self.size_bytes += sum(_BATCH_BYTES + rows.get_total_buffer_size() for _, rows in batches.inserts)
 
     def _append(self, table: TableKey, batches: Batches) -> None:
         self.batches[table] = self.batches[table].then(batches) if table in self.batches else batches

@@ -10,7 +10,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.storage.text_files.cleaning import without_end
@@ -193,7 +193,7 @@ class LineReader:
         names = [column_name(index) for index in range(len(self._columns))]
         try:
             rows = self.arrow(block, names)
-            arrays = [rows.column(name).combine_chunks() for name in names]
+            arrays = [one.chunk(0) if one.num_chunks == 1 else one.combine_chunks() for one in rows.columns]
             if has_backslash:
                 arrays = [self.unescaped(array) for array in arrays]
         except (pa.ArrowInvalid, ValueError):
@@ -308,15 +308,18 @@ def read_arrow(
 
 
 def _has_blank(texts: pa.Array) -> bool:
-    import pyarrow.compute
+    import numpy as np
 
-    compute: Any = pyarrow.compute  # Its functions are made when it is imported.
-    return texts.null_count > 0 or bool(compute.any(compute.equal(texts, "")).as_py())
+    ends = np.frombuffer(texts.buffers()[1], np.int32, len(texts) + 1, 4 * texts.offset)
+    return texts.null_count > 0 or bool((ends[1:] == ends[:-1]).any())
 
 
 def _batch(
     names: Sequence[str], arrays: Sequence[pa.Array], lines: Sequence[int] | pa.Array
 ) -> pa.RecordBatch:
+    import numpy as np
     import pyarrow as pa
 
-    return pa.RecordBatch.from_arrays([*arrays, pa.array(lines, pa.int64())], names=[*names, LINE])
+    # Not by `pa.array`, which loads pandas.
+    numbers = pa.Array.from_buffers(pa.int64(), len(lines), [None, pa.py_buffer(np.array(lines, np.int64))])
+    return pa.RecordBatch.from_arrays([*arrays, numbers], names=[*names, LINE])
