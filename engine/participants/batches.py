@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
+import pyarrow as pa
 
 from ..catalog.model import Table
 from ..gateway.columns import described_columns
@@ -38,8 +39,6 @@ from .interface import Write
 from .unique_checks import check_keys
 
 if TYPE_CHECKING:
-    import pyarrow as pa
-
     from ..gateway.connections import SessionConnections
     from ..gateway.gateway import Gateway
 
@@ -180,7 +179,7 @@ class LocalBatch:
         names = tuple(map(quote_identifier, table.shard_key))
         for shard in {shard for shard, _ in pieces}:
             sql = self._write.sql(shard, ROWS_NAME)
-            inserts = tuple((sql, compact(rows)) for number, rows in pieces if number == shard)
+            inserts = tuple((sql, _copied(rows)) for number, rows in pieces if number == shard)
             transaction.write_set(table.placements[shard]).append(
                 table.key, Batches(names, self._keys[shard], inserts)
             )
@@ -230,6 +229,11 @@ class LocalBatch:
                 own.shared.show([number])
                 refresh = partial(own.snapshots.refresh, transaction, None, [number])
                 check_keys(transaction.writers[number], table, table.local_keys, count, refresh)
+
+
+def _copied(rows: pa.RecordBatch) -> pa.RecordBatch:
+    """Return rows in buffers of their own. The caller of the statement may overwrite its buffers before the flush."""
+    return pa.concat_batches([compact(rows)])
 
 
 @dataclass(slots=True)

@@ -42,3 +42,8 @@ def test_it_agrees_with_duckdb_or_declines(kind, certain, doubtful):
                 rows.project(f"'{kind}', CAST(text AS {kind})::TEXT").fetchall()
             )
     assert [text for text in doubtful if parsed([pa.array([text])], columns[:1])] == []
+
+
+@pytest.mark.parametrize("later", ["0000-01-01 00:00:00", "2026-01-01 00:00+01", "2026-01-01 00:00:00Z", ""])
+def test_a_certain_first_text_does_not_vouch_for_one_of_another_form(later):
+    assert parsed([pa.array(["2026-01-01 00:00:00", later])], [Column("value", "TIMESTAMP")]) is None

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.running.dml.point.tables import describe
+from duckraft.engine.storage import duck
 from duckraft.engine.transactions.row_cache import INEXACT
 from duckraft.engine.transactions.write_set import UNKNOWN
 
@@ -74,3 +77,13 @@ def test_a_small_page_brings_no_run_of_long_rows(database):
         cache.load(layout, (key,), expects_neighbors=True)
     found = [cache.get(layout, (key,)) for key in (1023, 1025, 2048, 4096)]
     assert found == [UNKNOWN, (1025, "x" * 2000), UNKNOWN, None]
+
+
+def test_a_small_table_that_keeps_missing_finds_free_keys_without_a_query(database):
+    cache, layout = cache_of(database, "CREATE TABLE t (k TEXT PRIMARY KEY)", "INSERT INTO t VALUES ('a')")
+    for number in range(70):
+        assert cache.load(layout, (str(number),)) is None
+    with patch.object(duck, "execute", side_effect=AssertionError):
+        assert cache.load(layout, ("b",)) is None
+    cache_of(database, "INSERT INTO t VALUES ('c')")
+    assert [cache.load(layout, (key,)) for key in "ac"] == [("a",), ("c",)]
