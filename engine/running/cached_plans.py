@@ -18,6 +18,7 @@ from ..lazy import dataclass
 from ..sql.statement import Statement
 from ..types import Column, Parameters
 from .transactions import try_begin
+from .used_tables import reach_of
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
@@ -132,7 +133,8 @@ class CachedPlans:
         point, literals = find_point(context, sql) or (None, ())
         if point is None or (literals and not has_parameters):  # The next text will have other literals.
             return None
-        run = partial(try_point, context, epoch.catalog, point, sql)
+        uses = reach_of(context.gateway, point.table.table.key).uses
+        run = partial(try_point, context, epoch.catalog, point, uses, sql)
         is_query = point.verb == "SELECT"
         return CachedPlan(
             epoch,

@@ -186,12 +186,16 @@ class Locks:
             return self._batches.count(owner)
 
     def try_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
-        """Take all these locks if none needs a wait, or else none, and return which. Raises as `acquire`."""
-        for count, (resource, mode) in enumerate(wanted):
-            if not self.acquire(owner, resource, mode, wait="skip"):
-                for taken in wanted[:count]:
-                    self.release(owner, *taken)
-                return False
+        """Take all these locks, none of them on a key, if none needs a wait. Return whether. Raises as `acquire`."""
+        now, table = time.time(), self._table
+        with self._mutex:
+            if self._killed and (error := self._killed.get(table.transaction_of(owner))) is not None:
+                raise error
+            for count, (resource, mode) in enumerate(wanted):
+                if not table.try_acquire(owner, resource, mode, now):
+                    for taken in wanted[:count]:
+                        self._wake(table.release(owner, *taken, now))
+                    return False
         return True
 
     def release(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:

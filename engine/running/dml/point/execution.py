@@ -108,14 +108,14 @@ def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None
 
 
 def try_point(
-    context: Context, catalog: Catalog, plan: PointPlan, sql: str, arguments: list[Any]
+    context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
 ) -> Result | None:
     """Run a statement if that needs no wait and no commit; else None. A query gives values, never Arrow."""
     execution = _Execution(context, catalog, plan, waits=False)
     try:
         if _obstacle(context, plan, sql):
             return None
-        return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments)
+        return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
     except (UnsupportedError, Error):  # Whoever may wait meets the error again, and handles it.
         return None
 
@@ -335,7 +335,7 @@ class _Execution:
                 transactions.write_sets.spill_if_large(writes[-1][0])
         return self._result(rows)
 
-    def try_write(self, arguments: list[Any]) -> Result:
+    def try_write(self, arguments: list[Any], uses: Uses) -> Result:
         """As `write`, in the open transaction."""
         transaction = self._transactions.explicit
         if transaction is None or transaction.writers or transaction.read_only:
@@ -344,7 +344,7 @@ class _Execution:
             if earlier.size_bytes >= FLUSH_BYTES // 2:  # It is about to be spilled.
                 raise UnsupportedError
         if not self._transactions.try_lock_tables(
-            self._uses(), lambda: self._context.gateway.catalog is self._catalog
+            uses, lambda: self._context.gateway.catalog is self._catalog
         ):
             raise UnsupportedError
         writes, rows = self._writes(transaction, [arguments], "", None)
