@@ -71,6 +71,7 @@ class Database:
         gateway.open_subscriptions = self._subscription_service
         self._jobs: Jobs | None = None
         gateway.transactions.on_changed = gateway.shared(Compactor).wake
+        gateway.catalogs.on_tables = gateway.shared(Compactor).wake_for_sorted
         gateway.catalogs.on_options = self._wake_jobs
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
@@ -160,6 +161,7 @@ class Database:
 
     def _resume(self) -> None:
         """Go on with what the catalog has an embedded database do by itself. A node begins when it serves."""
+        self.gateway.shared(Compactor).wake_for_sorted()
         if self.gateway.transactions.cluster_log is None:
             if self.catalog.alerts.defined:
                 self.gateway.alerts.start()

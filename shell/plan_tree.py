@@ -73,6 +73,11 @@ def _tree(values: Values) -> Tree:
         tree.add(_labelled("shard", f"{values['shard']} on {values['node']}"))
     for table in values.get("tables", ()):
         tree.add(_table_line(table))
+    for scan in values.get("scans", ()):
+        counts = f"{scan['rows_scanned']:,} rows scanned, {scan['rows_matched']:,} matched"
+        branch = tree.add(_labelled(f"scan of {scan['table']}", counts))
+        if scan["hint"]:
+            branch.add(_labelled("hint", scan["hint"]))
     if tier == "change" and values.get("shards"):
         tree.add(_shard_table(values["shards"]))
     if "sql" in values:

@@ -46,6 +46,8 @@ class Catalogs:
         """The same for other settings of the archive."""
         self.on_options: Callable[[], None] = lambda: None
         """The same for table options that may have been changed or committed."""
+        self.on_tables: Callable[[], None] = lambda: None
+        """The same for other definitions of tables."""
         self.saving: Callable[[Catalog], AbstractContextManager[object]] = nullcontext
         """Gives what is held while a catalog is saved."""
         self.uncommitted_version = 0
@@ -105,6 +107,8 @@ class Catalogs:
             self.on_archive()
         if before.options or catalog.options:
             self.on_options()
+        if before.tables is not catalog.tables:
+            self.on_tables()
 
     def keep(self, catalog: Catalog) -> None:
         """Save a catalog just as it is, also in a standby. It counts as noted until one is adopted."""

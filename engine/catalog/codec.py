@@ -20,6 +20,7 @@ from ..access.roles import Access
 from ..alerts.codec import rules_from_json, rules_to_json
 from ..alerts.rules import AlertRules
 from ..errors import Error
+from ..sql.sort_keys import SortKey
 from ..types import Column
 from .archiving import ArchiveSettings
 from .declarations import TableIndex
@@ -246,6 +247,7 @@ def table_to_json(table: Table) -> dict[str, Any]:
         **({"unique_keys": list(map(_key_to_json, table.unique_keys))} if table.unique_keys else {}),
         **({"indexes": list(map(_key_to_json, table.indexes))} if table.indexes else {}),
         **({"has_bare_shards": True} if table.has_bare_shards else {}),
+        **({"sort_key": _to_json(table.sort_key)} if table.sort_key else {}),
     }
 
 
@@ -284,6 +286,7 @@ def table_from_json(value: Any) -> Table:
         unique_keys=_from_json(tuple[UniqueKey, ...], _list_if_there(value, "unique_keys")),
         indexes=_from_json(tuple[TableIndex, ...], _list_if_there(value, "indexes")),
         has_bare_shards=_flag(value, "has_bare_shards"),
+        sort_key=_from_json(SortKey, _list_if_there(value, "sort_key")),
     )
 
 

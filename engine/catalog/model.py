@@ -17,6 +17,7 @@ from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
 from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..lazy import dataclass
+from ..sql.sort_keys import SortKey
 from ..types import Column, quote_identifier, quote_string
 from .archiving import ArchiveSettings
 from .capture import SCHEMA
@@ -143,6 +144,7 @@ class Table:
     indexes: tuple[TableIndex, ...] = ()
     has_bare_shards: bool = False
     """Whether its shards have no DuckDB keys or indexes, and get none. Tables of earlier releases may have some."""
+    sort_key: SortKey = ()
 
     @property
     def key(self) -> tuple[str, str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from ..lazy import dataclass
 
@@ -40,13 +41,15 @@ class Policy:
     """The thresholds above which a table is compacted.
 
     dead_share, dead_weight: of its deleted rows; moving rows takes twice the share that freeing row groups does.
-    small_share, small_groups: of its row groups that are less than a quarter full.
+    small_share, small_groups: of its row groups that are less than a quarter full. sorts_all: whether a sorted table
+    becomes one run, whatever that costs.
     """
 
     dead_share: float
     dead_weight: float
     small_share: float
     small_groups: int
+    sorts_all: bool = False
 
     def is_due(self, groups: Sequence[RowGroup], dead_share: float) -> bool:
         """Return whether a table is worth a closer look. groups: as if all their rows were live."""
@@ -79,6 +82,8 @@ class Policy:
 AUTOMATIC = Policy(dead_share=0.1, dead_weight=0.25, small_share=0.25, small_groups=16)
 EAGER = Policy(dead_share=0.01, dead_weight=0, small_share=0, small_groups=2)
 """VACUUM uses this policy."""
+COMPLETE = replace(EAGER, sorts_all=True)
+"""OPTIMIZE TABLE uses this policy."""
 
 
 def _packed(groups: Sequence[RowGroup]) -> Iterator[Step]:

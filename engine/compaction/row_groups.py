@@ -56,6 +56,11 @@ def count_live(connection: duck.Connection, table: ShardTable) -> int:
     return int(duck.rows(connection, f"SELECT system.main.count(*) FROM {table.name}")[0][0])
 
 
+def last_rowid_of(connection: duck.Connection, table: ShardTable) -> int:
+    """Return the highest rowid of a live row, or 0."""
+    return int(duck.rows(connection, f"SELECT system.main.max(rowid) FROM {table.source}")[0][0] or 0)
+
+
 def row_groups(connection: duck.Connection, table: str) -> list[RowGroup]:
     """Return a table's row groups in order, with their sizes only. This reads no rows."""
     listed = duck.rows(
@@ -73,13 +78,29 @@ def row_groups(connection: duck.Connection, table: str) -> list[RowGroup]:
 def located(connection: duck.Connection, table: ShardTable, groups: Sequence[RowGroup]) -> list[RowGroup]:
     """Return the row groups with their first rowids and their numbers of live rows."""
     starts = _starts(connection, table, [group.rows for group in groups])
-    lasts = [start + group.rows - 1 for start, group in zip(starts, groups, strict=True)]
-    query = f"SELECT system.main.histogram(rowid, CAST('{lasts}' AS BIGINT[])) FROM {table.source}"
-    live = duck.rows(connection, query)[0][0] or {}
+    rowids = [range(start, start + group.rows) for start, group in zip(starts, groups, strict=True)]
     return [
-        replace(group, start=start, live=min(live.get(last, 0), group.rows))
-        for group, start, last in zip(groups, starts, lasts, strict=True)
+        replace(group, start=start, live=min(live, group.rows))
+        for group, start, live in zip(groups, starts, live_rows(connection, table, rowids), strict=True)
     ]
+
+
+def live_rows(
+    connection: duck.Connection, table: ShardTable, ranges: Sequence[range], scanned: Sequence[range] = ()
+) -> list[int]:
+    """Return how many rows each range of rowids has. scanned: their union, unless that is the whole table."""
+    lasts = [rowids[-1] for rowids in ranges]
+    counts = f"system.main.histogram(rowid, CAST('{sorted(lasts)}' AS BIGINT[]))"
+    live = (
+        duck.rows(connection, f"SELECT {counts} FROM {table.source} WHERE {among(scanned) or 'true'}")[0][0]
+        or {}
+    )
+    return [live.get(last, 0) for last in lasts]
+
+
+def among(ranges: Sequence[range]) -> str:
+    """Return the condition that a row's rowid is in one of some ranges."""
+    return " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in ranges)
 
 
 def _starts(connection: duck.Connection, table: ShardTable, sizes: Sequence[int]) -> list[int]:

@@ -1,4 +1,4 @@
-"""Runs compaction for a database: in a throttled thread of its own, and at once for VACUUM.
+"""Runs compaction for a database: in a throttled thread of its own, and at once for VACUUM and OPTIMIZE TABLE.
 
 The thread begins with a write, and ends when no shard has changed since its last pass, so an idle database has none.
 """
@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError, as_error
-from ..lazy import logger
+from ..lazy import dataclass, logger
 from ..storage import interruption
 from ..storage.interruption import CancellableLock
 from ..threads import close_at_exit, start_thread
@@ -36,6 +36,19 @@ _STEP_REST, _SURVEY_REST = 3, 9
 _LONGEST_REST_S = 60.0
 """Also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
 _POLL_S, _POLL_SHARE = 0.002, 0.2
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """What VACUUM or OPTIMIZE TABLE asks for. tables: their keys. report: is told how much is done, from 0 to 1."""
+
+    tables: Collection[tuple[str, str]]
+    sorts_all: bool = False
+    report: Callable[[float], None] = lambda _: None
+
+    def part(self, index: int, count: int) -> Request:
+        """Return the request for one of several equal parts of the work."""
+        return Request(self.tables, self.sorts_all, lambda done: self.report((index + done) / count))
 
 
 class Compactor:
@@ -66,6 +79,12 @@ class Compactor:
             if self._thread is None and not self._closing.is_set():
                 self._thread = start_thread(self._run, name="duckraft-compactor", daemon=True)
 
+    def wake_for_sorted(self) -> None:
+        """Have the next pass look at the shards with sorted tables, which may be unsorted without a new write."""
+        for table in self._gateway.catalog.tables.values():
+            for number in table.homes if table.sort_key else ():
+                self.wake(number)
+
     def close(self) -> None:
         """End the thread, after the step that it is taking."""
         with self._lock:
@@ -74,17 +93,16 @@ class Compactor:
         if thread is not None:
             thread.join()
 
-    def vacuum(self, tables: Collection[tuple[str, str]]) -> list[str]:
-        """Compact the tables with these keys now, and return why any were skipped. Raises errors.Error."""
+    def vacuum(self, request: Request) -> list[str]:
+        """Compact tables now, and return why any were skipped. Raises errors.Error."""
         from .rounds import ShardHistory
 
         catalog, reasons = self._gateway.catalog, list[str]()
-        for number in sorted(
-            {home for key in catalog.tables.keys() & tables for home in catalog.tables[key].homes}
-        ):
+        homes = {home for key in catalog.tables.keys() & request.tables for home in catalog.tables[key].homes}
+        for index, number in enumerate(sorted(homes)):
             store, history = self._transactions.stores[number], ShardHistory()
             store.memtable.flush()
-            if not self._compact(store, history, tables):
+            if not self._compact(store, history, request.part(index, len(homes))):
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
             reasons += [_refusal(name, error) for name, error in history.refused.items()]
         return reasons
@@ -128,23 +146,22 @@ class Compactor:
             for name in history.refused.keys() - known:
                 log.warning("%s", _refusal(name, history.refused[name]))
 
-    def _compact(
-        self, store: ShardStore, history: ShardHistory, vacuumed: Collection[tuple[str, str]] | None
-    ) -> bool:
-        """Run a round, and return False if it has yielded. vacuumed: the tables of a VACUUM, which does not rest."""
-        from .policy import AUTOMATIC, EAGER
+    def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
+        """Run a round, and return False if it has yielded. With a request, it does not rest."""
+        from .policy import AUTOMATIC, COMPLETE, EAGER
         from .rounds import Round
         from .steps import ShardBusyError, ShardSteps
 
         def is_wanted(table: ShardTable) -> bool:
             interruption.check()
-            if vacuumed is not None:
-                return table.key in vacuumed
+            if request is not None:
+                return table.key in request.tables
             is_tiny = table.stored_rows < AUTOMATIC.small_groups
             return not (is_tiny or steps.is_resharded(table.name) or self._closing.is_set())
 
         steps = ShardSteps(self._transactions, store)
-        round_ = Round(store, steps, AUTOMATIC if vacuumed is None else EAGER, history)
+        policy = AUTOMATIC if request is None else COMPLETE if request.sorts_all else EAGER
+        round_ = Round(store, steps, policy, history)
         began_s = time.monotonic()
         tables = round_.wasteful_tables(is_wanted)
         self._survey_s += time.monotonic() - began_s
@@ -156,12 +173,14 @@ class Compactor:
             waited_s = time.monotonic() - began_s
             # The next snapshots are likely to last about as long as those.
             limit_s = (
-                min(_SHORTEST_WAIT_S + 2 * waited_s, LONGEST_WAIT_S) if vacuumed is None else LONGEST_WAIT_S
+                min(_SHORTEST_WAIT_S + 2 * waited_s, LONGEST_WAIT_S) if request is None else LONGEST_WAIT_S
             )
             moves = round_.compact(tables, partial(self._wait, limit_s))
             while (took_s := self._step(moves)) is not None:
-                if vacuumed is None:
+                if request is None:
                     self._closing.wait(_STEP_REST * took_s)
+                else:
+                    request.report(round_.progress)
         except ShardBusyError:
             self.rounds["yielded"] += 1
             return False

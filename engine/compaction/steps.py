@@ -18,7 +18,7 @@ from ..transactions.store import ShardStore
 from ..transactions.transactions import Transactions
 from ..types import quote_identifier
 from .policy import Step
-from .row_groups import row_groups
+from .row_groups import among, row_groups
 
 Wait = Callable[[Callable[[], bool]], bool]
 """Waits a limited time for a condition, and returns whether it holds."""
@@ -40,8 +40,11 @@ class ShardSteps:
         self._store = store
         self._identity = shard.qualified(store.number, "duckraft", "identity")
 
-    def move(self, table: str, step: Step, wait: Wait) -> int:
-        """Delete these rows of a table and append them again, and return how many there were."""
+    def move(self, table: str, step: Step, wait: Wait, order: str = "") -> int:
+        """Delete these rows of a table and append them again, and return how many there were.
+
+        order: an ORDER BY clause with a LIMIT, to move only the first of them, in that order.
+        """
         store, shared = self._store, self._transactions
         with self._without_writers(wait), store.mutex:
             self._check()
@@ -51,7 +54,7 @@ class ShardSteps:
                 store.mutex.admitting_write_sets(),
                 store.key_maps.connect() as connection,
             ):
-                count = _begin_move(connection, table, step)
+                count = _begin_move(connection, table, step, order)
                 with shared.memory.reserve(), shared.gate.committing(), shared.watches.unchanged():
                     self._check()
                     _require(not self.is_resharded(table))
@@ -141,23 +144,25 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
     return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 
-def _begin_move(connection: duck.Connection, table: str, step: Step) -> int:
+def _begin_move(connection: duck.Connection, table: str, step: Step, order: str = "") -> int:
     """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
     duck.execute(connection, "BEGIN")
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = generated_columns(connection, table, described)
     aliases = {name: f"c{at}" for at, (name, *_) in enumerate(described)}
     stored = [name for name in aliases if name not in generated]
-    ranges = " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in step)
-    condition = "true" if hides_rowid(connection, table) else ranges
+    condition, order = ("true", "") if hides_rowid(connection, table) else (among(step), order)
+    values = ", ".join(aliases[name] for name in stored)
     duck.execute(
         connection,
-        f"CREATE TEMP TABLE {_MOVED} AS SELECT {', '.join(aliases[name] for name in stored)}"
-        f" FROM {table} AS t({', '.join(aliases.values())}) WHERE {condition} ORDER BY rowid ASC",
+        f"CREATE TEMP TABLE {_MOVED} AS SELECT {values}, rowid AS id"
+        f" FROM {table} AS t({', '.join(aliases.values())}) WHERE {condition} {order or 'ORDER BY rowid ASC'}",
     )
+    if order:
+        condition = f"({condition}) AND rowid IN (SELECT id FROM {_MOVED})"
     ((deleted,),) = duck.rows(connection, f"DELETE FROM {table} WHERE {condition}")
     names = ", ".join(map(quote_identifier, stored))
-    ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) FROM {_MOVED}")
+    ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) SELECT {values} FROM {_MOVED}")
     invariant(deleted == inserted, "compaction appends the rows that it deletes")
     duck.execute(connection, f"DROP TABLE {_MOVED}")
     return int(inserted)

@@ -37,6 +37,15 @@ class Cost:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class TableScan:
+    """The rows that a query has read of one table, and those that its filters have kept. count: of its shard scans."""
+
+    scanned: int
+    matched: int
+    count: int
+
+
 class StepState(StrEnum):
     """How far a step is."""
 
@@ -80,6 +89,8 @@ class Costs:
     together: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     merge: Cost | None = None
     groups: int | None = None
+    scans: Mapping[tuple[str, str], TableScan] = field(default_factory=dict)
+    """By the table's key, if they were counted."""
 
     def work_ms(self) -> float:
         """The work of all threads on all parts."""

@@ -1,7 +1,7 @@
 """Guards the tables whose rows come from elsewhere: mirrors of PostgreSQL, and materialized views.
 
-Only its subscription or a refresh may write to one. Indexes, comments, privileges and resharding change no rows, and
-stay allowed. The checks raise errors.Error.
+Only its subscription or a refresh may write to one. Indexes, sort keys, comments, privileges and resharding change
+no rows, and stay allowed. The checks raise errors.Error.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from ..catalog.uncommitted import committed_options
 from ..errors import OperationalError, ProgrammingError
 from ..services.sessions import Client
 from ..sql.classify import StatementKind
+from ..sql.clauses import parse_sort_change
 from ..sql.lexer import significant
 from ..sql.literals import selects_literals
 from ..sql.names import folded, name_at
@@ -147,7 +148,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
 def _check_mirrors(context: Context, statement: Statement) -> None:
     """Columns of a mirror may be altered while the subscription is disabled or has stopped."""
     catalog = context.gateway.catalog
-    if context.is_subscriber or not catalog.subscriptions:
+    if context.is_subscriber or not catalog.subscriptions or parse_sort_change(statement.text) is not None:
         return
     words = [lexeme.upper for lexeme in significant(statement.text)]
     keeps_table = statement.kind is StatementKind.ALTER and ("RENAME", "TO") not in pairwise(words)

@@ -124,6 +124,7 @@ def _explain_other(
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     from ..planner.explain import explain, values_of
+    from .reading.scan_report import add_scans
 
     start = time.perf_counter()
     plan = plan_anew(context, body, parameters)
@@ -140,6 +141,8 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     node_of = context.gateway.node_of if spread is None else spread.node_of
     values = values_of(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)
+    if costs is not None:
+        add_scans(context.gateway.catalog, body, costs, lines, values)
     if plan.shard is not None:
         _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:

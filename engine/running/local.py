@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ..compaction.service import Compactor
+from ..compaction.service import Compactor, Request
 from ..errors import Notice, ProgrammingError
 from ..gateway.composed import Composed, execute
 from ..gateway.home import HOME
@@ -15,6 +15,7 @@ from ..sql.lexer import significant
 from ..sql.names import name_at
 from ..sql.shown_list import parse_shown_list
 from ..sql.statement import Statement
+from ..sql.words import Words
 from ..storage import duck
 from ..system_tables.filling import fill_list, fill_system_tables
 from ..types import Parameters
@@ -117,6 +118,8 @@ def checkpoint(context: Context, statement: Statement, parameters: Parameters) -
     """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
     lexemes = significant(statement.text)
     verb = lexemes[0].upper
+    if verb == "OPTIMIZE":
+        return _optimize(context, statement.text)
     if is_full_checkpoint(statement.text):
         context.gateway.transactions.checkpoint()
         return Result((), "CHECKPOINT")
@@ -138,14 +141,31 @@ def checkpoint(context: Context, statement: Statement, parameters: Parameters) -
     return Result((), verb)
 
 
-def _compact(context: Context, tables: Collection[tuple[str, str]]) -> None:
+def _optimize(context: Context, sql: str) -> Result:
+    words = Words(sql, "OPTIMIZE TABLE name")
+    words.expect("OPTIMIZE", "TABLE")
+    position, name = words.position, words.qualified_name()
+    words.finish()
+    if (table := context.gateway.find_table(name)) is None:
+        raise ProgrammingError(
+            f"""table "{".".join(name)}" does not exist""",
+            sqlstate="42P01",
+            hint="Views, temporary and attached tables cannot be optimized.",
+            position=position,
+        )
+    _compact(context, {table.key}, "OPTIMIZE")
+    return Result((), "OPTIMIZE")
+
+
+def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = "VACUUM") -> None:
     if context.connections.transactions.has_looked:
         reasons = ["The session's own transaction has already read or written."]
     else:
-        reasons = context.gateway.shared(Compactor).vacuum(tables)
+        with context.connections.reporting_progress() as report:
+            reasons = context.gateway.shared(Compactor).vacuum(Request(tables, verb == "OPTIMIZE", report))
     for reason in reasons:
         context.notices.append(
-            Notice("VACUUM has skipped some rows", "01000", detail=reason, severity="WARNING")
+            Notice(f"{verb} has skipped some rows", "01000", detail=reason, severity="WARNING")
         )
 
 

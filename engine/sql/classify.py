@@ -153,6 +153,7 @@ _SIMPLE = {
     "LOAD": StatementKind.SETTING,
     "PARTITIONS": StatementKind.PARTITIONS,
     "CHECKPOINT": StatementKind.CHECKPOINT,
+    "OPTIMIZE": StatementKind.CHECKPOINT,
     "VACUUM": StatementKind.CHECKPOINT,
     "ANALYZE": StatementKind.CHECKPOINT,
     "ANALYSE": StatementKind.CHECKPOINT,

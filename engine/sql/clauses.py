@@ -6,6 +6,7 @@
                      | EVENLY [SHARDS n]
                      [COLOCATE WITH other] [ON GROUPS (a, b) | ON NODES (n1, n2) | ON ALL NODES]
     CREATE TABLE t (…) REFERENCE
+    … SORTED BY (a, b DESC), before or after those
     … AS SELECT …
 
 Promises: what is left of the statement is the user's own text, byte for byte, and valid DuckDB. Values inside the
@@ -20,8 +21,11 @@ from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .on_commit import cut_on_commit
+from .sort_keys import SortColumn, SortKey
 
-_CLAUSE_STARTS = frozenset({"SHARD", "SHARDS", "COLOCATE", "REPLICAS", "REPLICATION", "REFERENCE", "ON"})
+_CLAUSE_STARTS = frozenset(
+    {"SHARD", "SHARDS", "COLOCATE", "REPLICAS", "REPLICATION", "REFERENCE", "ON", "SORTED"}
+)
 
 _STORAGE_PARAMETERS = (
     "fillfactor",
@@ -66,6 +70,7 @@ class ShardClause:
     nodes: tuple[str, ...] = ()
     on_all_nodes: bool = False
     position: int = 1
+    sort_key: SortKey = ()
 
     @property
     def is_placed(self) -> bool:
@@ -121,6 +126,23 @@ def parse_replication(text: str, index: int) -> str:
     if parser.current.text:
         raise parser.fail("the end of the statement")
     return mode
+
+
+def parse_sort_change(text: str) -> SortKey | None:
+    """Return the key of `ALTER TABLE … SET SORTED BY`, an empty one for RESET, or else None. Raises errors.Error."""
+    if "sorted" not in text.lower() or not (parser := ClauseParser(text)).accept("ALTER", "TABLE"):
+        return None
+    parser.accept("IF", "EXISTS")
+    _, parser.index = name_at(parser.lexemes, parser.index) or ((), 0)
+    if parser.accept("SET", "SORTED", "BY"):
+        key = parser.sort_key()
+    elif parser.accept("RESET", "SORTED", "BY"):
+        key = ()
+    else:
+        return None
+    if parser.current.text not in ("", ";"):
+        raise parser.fail("the end of the statement")
+    return key
 
 
 class ClauseParser:
@@ -186,14 +208,30 @@ class ClauseParser:
         self.expect("(")
         names: list[str] = []
         while not names or self.accept(","):
-            start = self.current
-            if start.kind in (Kind.STRING, Kind.NUMBER) or start.text in ("(", "-"):
-                raise _expression_as_key(start)
-            names.append(self.identifier())
-            if self.current.kind is Kind.SYMBOL and self.current.text not in (",", ")"):
-                raise _expression_as_key(start)
+            names.append(self._key_column("shard"))
         self.expect(")")
         return tuple(names)
+
+    def sort_key(self) -> SortKey:
+        """Read the parenthesis after SORTED BY."""
+        self.expect("(")
+        key: list[SortColumn] = []
+        while not key or self.accept(","):
+            name = self._key_column("sort")
+            is_descending = not self.accept("ASC") and self.accept("DESC")
+            nulls_first = not self.accept("NULLS", "LAST") and self.accept("NULLS", "FIRST")
+            key.append(SortColumn(name, is_descending, nulls_first))
+        self.expect(")")
+        return tuple(key)
+
+    def _key_column(self, verb: str) -> str:
+        start = self.current
+        if start.kind in (Kind.STRING, Kind.NUMBER) or start.text in ("(", "-"):
+            raise _expression_as_key(start, verb)
+        name = self.identifier()
+        if self.current.kind is Kind.SYMBOL and self.current.text not in (",", ")"):
+            raise _expression_as_key(start, verb)
+        return name
 
     def names(self) -> tuple[str, ...]:
         """A parenthesis with names parted by commas."""
@@ -319,6 +357,9 @@ class ClauseParser:
         if word == "SHARD":
             self.expect("BY")
             self.shard_by(fields)
+        elif word == "SORTED":
+            self.expect("BY")
+            fields["sort_key"] = self.sort_key()
         elif word == "SHARDS":
             fields["shards"] = self.number()
         elif word == "REFERENCE":
@@ -406,9 +447,9 @@ class ClauseParser:
         fields["entries"] = tuple(entries)
 
 
-def _expression_as_key(start: Lexeme) -> NotSupportedError:
+def _expression_as_key(start: Lexeme, verb: str) -> NotSupportedError:
     return NotSupportedError(
-        "a shard key must consist of columns, not expressions",
-        hint="Store the value in a separate column when the row is inserted, and shard by that column.",
+        f"a {verb} key must consist of columns, not expressions",
+        hint=f"Store the value in a separate column when the row is inserted, and {verb} by that column.",
         position=start.start + 1,
     )

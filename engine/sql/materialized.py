@@ -66,9 +66,9 @@ def parse_view_statement(text: str) -> ViewStatement:
         if (
             is_incremental
             and words.next is not None
-            and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON")
+            and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON", "SORTED")
         ):
-            raise _always_current("a schedule or a sharding clause", words.position)
+            raise _always_current("SORTED BY, a schedule or a sharding clause", words.position)
         if words.take("REFRESH", "EVERY"):
             interval = words.string()
             table_sql = _replaced(table_sql, words, first, "")

@@ -15,6 +15,7 @@ from ..coordination.cluster_settings import replicas_of
 from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
 from ..shards.names import user_table
 from ..sql.declared_types import POSTGRESQL, declared_types, redeclared
+from ..sql.sort_keys import sort_clause
 from ..types import Row, quote_identifier
 from .grouped import clause_of
 from .shards import of_one_catalog
@@ -64,11 +65,12 @@ def _statement(gateway: Gateway, definition: Definition) -> str:
         gateway.find_grouped((definition.schema, definition.name)) if definition.kind == "table" else None
     )
     if grouped is not None:
-        return f"{text} {clause_of(grouped)};"
+        return f"{text} {sort_clause(grouped.table.sort_key)}{clause_of(grouped)};"
     if table is None:
         return f"{text};"
     text = redeclared(text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}")
-    return f"{text} {table.strategy.clause()}{' ON ALL NODES' if _spreads(gateway) else ''};"
+    clauses = sort_clause(table.sort_key) + table.strategy.clause()
+    return f"{text} {clauses}{' ON ALL NODES' if _spreads(gateway) else ''};"
 
 
 def _spreads(gateway: Gateway) -> bool:

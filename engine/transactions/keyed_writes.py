@@ -26,7 +26,7 @@ from ..storage.settings import Settings
 from ..types import Parameters, quote_identifier
 from .key_lookups import key_for, wanted_hashes
 from .key_map import LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
-from .mapped_keys import MappedKey, hashed_rows
+from .mapped_keys import MappedKey, hashed_rows, hides_rowid
 from .write_set import TableKey
 
 if TYPE_CHECKING:
@@ -136,7 +136,9 @@ class KeyedWrites:
         maps = None if table is None else self.maps_of(table)
         if maps is not None and effect.parts is not None and maps.is_large():
             sql = self._narrowed(maps, sql, effect.parts, parameters)
-        if table is not None and maps is not None and self.updates_key(table, effect):
+        if table is not None and (
+            self._updates_sort_key(table, effect) or (maps is not None and self.updates_key(table, effect))
+        ):
             self._moves_rows = True  # After an error, DuckDB takes no SET until the rollback.
             duck.execute(self.connection, f"{_MOVE_UPDATED_ROWS} = true")
         yield sql
@@ -150,6 +152,14 @@ class KeyedWrites:
         if effect.sets is None or maps is None or catalog is None or maps.uses(effect.sets):
             return True
         return may_compute_keys(catalog.tables[table]) and maps.has_generated_key
+
+    def _updates_sort_key(self, table: TableKey, effect: Effect) -> bool:
+        """One such update in place could make every query read the row's whole row group."""
+        catalog = self._maps.catalog()
+        known = None if catalog is None else catalog.tables.get(table)
+        if known is None or not known.has_bare_shards or hides_rowid(known):
+            return False
+        return any(effect.sets is None or one.name.lower() in effect.sets for one in known.sort_key)
 
     def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
         """Yield the sorted hashes of the rows added since the last call, in chunks, each with those added before it."""

@@ -124,7 +124,7 @@ CLAUSES = (
         "SHARD BY DIRECTORY",
         "SHARDS",
     ),
-    *("COLOCATE WITH", "REFERENCE", "VALUES LESS THAN", "MAXVALUE"),
+    *("SORTED BY", "COLOCATE WITH", "REFERENCE", "VALUES LESS THAN", "MAXVALUE"),
 )
 """What it goes on with."""
 

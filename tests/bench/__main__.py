@@ -46,6 +46,7 @@ from . import (
     start,
     stream,
     subscribe,
+    tenants,
     tools,
     upgrade,
     views,
@@ -74,6 +75,7 @@ def main() -> None:
 main.add_command(analytics.tpcds)
 main.add_command(exhaustion.exhaustion)
 main.add_command(ingest.ingest)
+main.add_command(tenants.tenants_command)
 main.add_command(large.large)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)

@@ -208,4 +208,4 @@ def maintenance(rng):
         [added, f"ALTER TABLE {name} DROP COLUMN extra"],
         ["BEGIN", added, f"UPDATE {name} SET v = 0, tag = 0", "ROLLBACK"],
     )
-    return rng.choice(([f"VACUUM {name}"], [f"VACUUM {name}"], ["CHECKPOINT"], rng.choice(ddl)))
+    return rng.choice(([f"VACUUM {name}"], [f"OPTIMIZE TABLE {name}"], ["CHECKPOINT"], rng.choice(ddl)))

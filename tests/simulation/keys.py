@@ -105,9 +105,9 @@ class Simulation:
     def _patched(self):
         shared, store, begin_move = self._shared, self._store, steps._begin_move
 
-        def interleaved(connection, table, step):
+        def interleaved(*arguments):
             self._others()
-            count = begin_move(connection, table, step)
+            count = begin_move(*arguments)
             self._others()
             return count
 
@@ -134,10 +134,11 @@ class Simulation:
         with self._store.key_maps.connect() as connection:
             rowids = [rowid for (rowid,) in connection.execute("SELECT rowid FROM t").fetchall()]
         first, last = sorted(self._random.choices(rowids or [0], k=2))
+        order = "ORDER BY #3 DESC, rowid LIMIT 3" if last % 3 == 0 else ""  # As in a step of a merge.
         self._trace(f"compaction begins to move rowids {first} to {last}")
         try:
             self.counts["moved rows"] += self._steps.move(
-                "duckraft_s0.t", [range(first, last + 1)], self._wait
+                "duckraft_s0.t", [range(first, last + 1)], self._wait, order
             )
         except Error as error:
             if self._bug is None:  # A planted bug has to be found by the damage that it does.

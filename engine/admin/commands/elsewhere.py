@@ -78,6 +78,22 @@ COMMANDS = (
         name="CREATE TABLE COLOCATE WITH",
     ),
     Command(
+        f"{_CREATE} SORTED BY (column [, …])",
+        "Create a table whose rows are kept in an order, so that filters on these columns skip most of them. "
+        "`ALTER TABLE … SET SORTED BY (…)` and `RESET SORTED BY` change it.",
+        "CREATE TABLE visits (site INTEGER, day DATE) SHARD BY HASH (site) SORTED BY (site, day)",
+        _SHARDING,
+        Right.DEFINE,
+        name="CREATE TABLE SORTED BY",
+    ),
+    Command(
+        "OPTIMIZE TABLE table",
+        "Sort and compact a table now, instead of in the background. SHOW SESSIONS has its progress.",
+        "OPTIMIZE TABLE orders",
+        _SHARDING,
+        Right.OPERATE,
+    ),
+    Command(
         "EXPLAIN [ANALYZE] statement",
         "Show a statement's plan: tier, shards, SQL of each part, and reasons. `ANALYZE` runs it and adds "
         "costs.",

@@ -18,6 +18,7 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...shards.definitions import owners_of_index
 from ...shards.elsewhere import index_names
+from ...sql.sort_keys import sort_clause
 from ...system_tables.grouped import clause_of, groups_of
 from ...types import quote_identifier
 from .fate import Fate, Rights
@@ -57,7 +58,8 @@ class Plan:
         self._need_schema(name[0])
         own = [(one, self._make_sequence(one)) for one in former.sequences if not self._is_shared(one)]
         renamed = {one.kept.key: new for one, new in own if folded(new) != one.kept.key}
-        self.statements += former.statements(name, renamed, self._sharding(), self._index_name)
+        clauses = sort_clause(former.table.sort_key) + self._sharding()
+        self.statements += former.statements(name, renamed, clauses, self._index_name)
         for one, new in own:
             if one.kept.owner == former.table.key or folded(new) != one.kept.key:
                 identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""

@@ -60,6 +60,7 @@ class SessionConnections:
         self._gateway = self._new_gateway()
         self._profiled: duck.Connection | None = None
         self._watched: list[duck.Connection] = []
+        self._reported_percent: float | None = None
         self._shards: dict[int, duck.Connection] = {}
         self._settings: dict[str, tuple[str, Parameters]] = {}
         self._deviating: tuple[int, settings.Settings] | None = None
@@ -233,10 +234,22 @@ class SessionConnections:
             connection
         ]
 
+    @contextmanager
+    def reporting_progress(self) -> Iterator[Callable[[float], None]]:
+        """Yield a function by which a statement that runs on other connections tells its progress, from 0 to 1."""
+
+        def report(done: float) -> None:
+            self._reported_percent = 100 * done
+
+        try:
+            yield report
+        finally:
+            self._reported_percent = None
+
     def percent_done(self) -> float | None:
         """How much of what runs on them is done; None if DuckDB does not know. Any thread may ask."""
         known = [percent for one in self._watched if (percent := duck.percent_done(one)) is not None]
-        return max(known, default=None)
+        return max(known, default=self._reported_percent)
 
     def interrupt(self) -> None:
         """Stop what any of the connections is doing."""

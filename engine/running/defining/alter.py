@@ -29,7 +29,7 @@ from ...sharding import KeyColumn
 from ...shards.definitions import keys_of
 from ...shards.names import shard_table
 from ...shards.shapes import shape_on
-from ...sql.clauses import parse_replication
+from ...sql.clauses import parse_replication, parse_sort_change
 from ...sql.declared_types import as_duckdb
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import folded, name_at
@@ -57,6 +57,7 @@ from .rebuilt import rebuilt
 from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
+from .sort_keys import altered_sort_key, check_sort_key
 from .table_options import check_keeps_ttl_column, set_options, set_view_options, sets_options
 
 _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
@@ -125,6 +126,7 @@ def action_of(sql: str) -> list[Lexeme]:
 
 def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
     """As `altered_keys`. Refuses what each shard would accept, but the table as a whole cannot."""
+    check_sort_key(context.gateway, table, parse_sort_change(sql) or ())
     sql, keys = altered_keys(table, sql, action_of(sql))
     keys.before(context.gateway.catalog, table)
     rest = action_of(as_duckdb(sql)[0])
@@ -172,6 +174,9 @@ def _alter_shards(
 ) -> None:
     gateway, connections, rest = context.gateway, context.connections, action_of(sql)
     words = [lexeme.upper for lexeme in rest]
+    if (sort_key := parse_sort_change(sql)) is not None:
+        gateway.catalogs.publish(gateway.catalog.with_table(replace(table, sort_key=sort_key)))
+        return
     if words[:2] == ["SET", "REPLICATION"]:
         set_mode(
             gateway, table, parse_replication(sql, significant(sql).index(rest[1]) + 1), rest[1].start + 1
@@ -313,7 +318,10 @@ def with_columns(
         if kind != key.type:  # The shard depends only on an integer's value or an enum's label.
             strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
     kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
-    return replace(table, columns=columns, primary_key=primary_key or kept, strategy=strategy)
+    sort_key = altered_sort_key(table.sort_key, columns, renamed)
+    return replace(
+        table, columns=columns, primary_key=primary_key or kept, strategy=strategy, sort_key=sort_key
+    )
 
 
 def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:

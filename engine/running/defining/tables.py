@@ -54,6 +54,7 @@ from .kept_keys import with_declared_keys, without_keys, without_keys_to
 from .local_keys import with_bare_shards
 from .replicating import checked_mode
 from .shape import can_place_rows, column_list, shape_of, strategy_of
+from .sort_keys import check_sort_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +136,10 @@ def planned(
     replication = checked_mode(gateway, clause.replication, clause.position)
     table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
     table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
-    table = replace(table, constraint_names=some_names(constraint_names(columns_sql)))
+    check_sort_key(gateway, table, clause.sort_key)
+    table = replace(
+        table, constraint_names=some_names(constraint_names(columns_sql)), sort_key=clause.sort_key
+    )
     if create.query is not None:
         columns_sql = column_list(table.columns, shape.collations)
     return replace(creation, create=replace(create, columns_sql=columns_sql), pattern=shape.pattern), table
@@ -160,6 +164,7 @@ def rebuild_table(
         constraint_names=some_names(old or new for old, new in names),
         foreign_keys=existing.foreign_keys,
         unique_keys=existing.unique_keys,
+        sort_key=existing.sort_key,
     )
     if existing.has_bare_shards:
         table, columns_sql = with_bare_shards(table, columns_sql)
@@ -404,7 +409,7 @@ def _create_elsewhere(
     """A temporary table, or one in a database that the user attached: DuckDB's own business, unsharded."""
     if create.clause != ShardClause(position=create.clause.position):
         raise ProgrammingError(
-            "cannot shard temporary tables or tables in attached databases",
+            f"cannot {'sort' if create.clause.sort_key else 'shard'} temporary tables or tables in attached databases",
             sqlstate="42P16",
             position=create.clause.position,
         )

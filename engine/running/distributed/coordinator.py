@@ -106,8 +106,11 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
     found, sessions = schema_changes.settled(context, found), sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
-        for group in sorted(set(found[0].groups)):
-            sessions.execute(group, statement.text, parameters).close()
+        groups = sorted(set(found[0].groups))
+        with context.connections.reporting_progress() as report:
+            for done, group in enumerate(groups):
+                report(done / len(groups))
+                sessions.execute(group, statement.text, parameters).close()
         return Result((), significant(statement.text)[0].upper)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
         return run_fed(context, statement, parameters)

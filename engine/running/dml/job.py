@@ -18,6 +18,7 @@ from ...participants.placed_rows import shard_sql
 from ...sharding.values import sql_literal
 from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant
+from ...sql.sort_keys import order_by, sort_terms
 from ...types import Column, Parameters, Row, quote_identifier
 from .returning_order import hash_of
 
@@ -63,16 +64,19 @@ class Load:
 
     @property
     def write(self) -> Write:
-        """The INSERT that each shard runs for its rows."""
+        """The INSERT that each shard runs for its rows. It sorts them, unless their order matters."""
         conflict = without_returning(self.tail)
         names = ", ".join(map(quote_identifier, self.columns))
+        columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
+        is_reordered = not (self.keeps_first or self.returning or self.table.is_distributed)
+        terms = sort_terms(self.table.sort_key, columns) if is_reordered else []
 
         def sql(shard: int, rows: str) -> str:
             target = shard_table(self.table, shard) + self.target_alias
-            return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {conflict}".rstrip()
+            ending = order_by(terms) if terms else conflict
+            return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {ending}".rstrip()
 
         returning = self.tail[len(conflict) :] + (f", {hash_of(self.told_by)}" if self.told_by else "")
-        columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
 
     def in_lock_order(self, shards: Iterable[int]) -> list[int]:

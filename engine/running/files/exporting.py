@@ -36,6 +36,7 @@ from ...sql.classify import StatementKind
 from ...sql.declared_types import declared_types, redeclared
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import object_name
+from ...sql.sort_keys import sort_clause
 from ...sql.split import split_script
 from ...sql.statement import Statement
 from ...storage import duck
@@ -313,6 +314,9 @@ def _with_clauses(context: Context, schema: str) -> str:
                 # A key may hold what begins or ends a comment, as 'image/*' does.
                 said = table.strategy.clause() if grouped is None else clause_of(grouped)
                 clause = _MARK.sub(r"\g<0>' || '", said)
-                text = f"{text[:end]} /* duckraft: {clause} */{text[end:]}"
+                # A name that would end the comment cannot be written, and costs only the order.
+                order = sort_clause(table.sort_key)
+                order = f" /* duckraft order: {order}*/" if order and not _MARK.search(order) else ""
+                text = f"{text[:end]} /* duckraft: {clause} */{order}{text[end:]}"
         lines.append(f"{text};\n")
     return "".join(lines)

@@ -43,6 +43,7 @@ EXACT_MARK = "/* duckraft: as in exact.duckdb */"
 """Behind the statement that loads a table whose values the format of the files changes."""
 
 _CLAUSE = re.compile(r"/\*\s*duckraft:\s*(.*?)\s*\*/", re.DOTALL)
+_ORDER = re.compile(r"/\* duckraft order: (.*?) \*/", re.DOTALL)
 _GROUPS = re.compile(r" ON GROUPS \((.*)\)$")
 _LISTING_SHARDS = ("SHARD BY RANGE", "SHARD BY DIRECTORY")
 """Such tables may have too few shards for more groups than they had."""
@@ -197,6 +198,7 @@ def _define(
 ) -> None:
     """Run a statement of a `schema.sql`, and note what it has made."""
     text = _TYPE.sub(rf"{POSTGRESQL}.\1", statement.text)
+    text = _ORDER.sub(r"\1", text)
     text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=not may_spread), text)
     said = Statement(text)
     name = object_name(text, said.object_kind) if said.kind in _MAKING else ()

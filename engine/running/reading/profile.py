@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Any
 
 from ...lazy import dataclass
-from ...planner.costs import Cost, Costs
+from ...planner.costs import Cost, Costs, TableScan
 from ...planner.plan import Fragment, Plan, TableSlot
 from ...shards.names import shard_table
 from ...storage import duck
@@ -51,7 +51,14 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
     found.walk(root)
     merge = replace(root.own, work_ms=root.total.work_ms - found.work_ms, scanned=None)
     return Costs(
-        root.own.rows, planning_ms, execution_ms, found.fragments, found.together, merge, _groups(root)
+        root.own.rows,
+        planning_ms,
+        execution_ms,
+        found.fragments,
+        found.together,
+        merge,
+        _groups(root),
+        _scans(plan, root),
     )
 
 
@@ -151,6 +158,26 @@ class _Attribution:
             for fragment in self._all
             if len(fragment.shards) == branches
         )
+
+
+def _scans(plan: Plan, root: _Operator) -> dict[tuple[str, str], TableScan]:
+    leaves, found = list(_leaves(root)), {}
+    for table in (route.table for route in plan.routes if not route.table.is_distributed):
+        names = {_bare(shard_table(table, shard)) for shard in range(len(table.placements))}
+        own = [leaf.cost() for leaf in leaves if leaf.tables & names]
+        found[table.key] = TableScan(
+            sum(one.scanned or 0 for one in own), sum(one.rows for one in own), len(own)
+        )
+    return found
+
+
+def _leaves(operator: _Operator) -> Iterator[_Operator]:
+    """Yield each scan, or the filter right above it."""
+    if not operator.children or (operator.kind == "FILTER" and not operator.children[0].children):
+        yield operator
+    else:
+        for child in operator.children:
+            yield from _leaves(child)
 
 
 def _groups(operator: _Operator) -> int | None:

@@ -34,11 +34,12 @@ _COUNTED = ("hash", "consistent hash", "spread")
 def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
     """The layout that clauses give tables. is_new: as `Request` has it. Raises errors.Error."""
     gateway = sites.context.gateway
-    if clause.replication:
+    if clause.replication or clause.sort_key:
+        name = "REPLICATION" if clause.replication else "SORTED BY"
         raise ProgrammingError(
-            "REPLICATION cannot be specified when resharding a table",
+            f"{name} cannot be specified when resharding a table",
             sqlstate="42601",
-            hint="Use ALTER TABLE … SET REPLICATION instead.",
+            hint=f"Use ALTER TABLE … SET {name} instead.",
             position=clause.position,
         )
     plan = planning.described(sites, current, replace(current, is_bare=is_new))

@@ -69,6 +69,7 @@ class Plan:
                 table.columns,
                 one.table.replication,
                 one.table.constraint_names,
+                *table.sort_key,
             )
             for one, table in zip(self.blueprints, self.source.tables, strict=True)
         ]

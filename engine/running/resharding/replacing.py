@@ -72,7 +72,7 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
     if found is None or found[1] != len(lexemes) or words[0] not in ("SELECT", "FROM"):
         return False
     source, target = (gateway.find_listed(name) for name in (found[0], create.name))
-    return source is not None and source is target
+    return source is not None and source is target and not source.sort_key
 
 
 def _concerns_triggers(context: Context, create: CreateTable) -> bool:

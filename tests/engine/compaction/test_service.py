@@ -176,8 +176,8 @@ def test_space_returns_under_steady_readers(on_disk, monkeypatch):
 def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypatch, caplog):
     begin_move = steps._begin_move
 
-    def failing(connection, table, step):
-        count = begin_move(connection, table, step)
+    def failing(*arguments):
+        count = begin_move(*arguments)
         if count > 1:  # These are the table's rows, and not the shard's identity.
             monkeypatch.setattr(steps, "_begin_move", begin_move)
             raise ZeroDivisionError

@@ -121,6 +121,8 @@ def test_mirrored_tables_refuse_other_writes_until_the_subscription_is_dropped(m
         refusal(mirror.session, "CREATE TABLE c (id INT REFERENCES t ON DELETE CASCADE)").sqlstate == "42809"
     )
     mirror.rows("CREATE INDEX i ON t (v)")
+    mirror.rows("ALTER TABLE t SET SORTED BY (v)")
+    mirror.rows("OPTIMIZE TABLE t")
     mirror.publisher.run("UPDATE t SET v = 7")
     mirror.check("t")
     mirror.rows("DROP SUBSCRIPTION s")

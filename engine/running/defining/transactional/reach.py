@@ -89,7 +89,7 @@ def _loses_nothing(sql: str) -> bool:
             ["ADD", *_]
             | ["DROP" | "RENAME" | "VALIDATE", "CONSTRAINT", *_]
             | ["SET", "REPLICATION", *_]
-            | ["SET" | "RESET", "(", *_]
+            | ["SET" | "RESET", "(" | "SORTED", *_]
         ):
             return True
         case ["ALTER", "COLUMN", _, verb, what, *_] | ["ALTER", _, verb, what, *_]:

@@ -10,6 +10,7 @@ from ....participants.markers import REQUEST
 from ....participants.requests import decoded, encoded
 from ....shards.definitions import constraints_of
 from ....shards.states import creating
+from ....sql.clauses import parse_sort_change
 from ....sql.declared_types import as_duckdb
 from ....sql.sequences import from_groups
 from ....storage.state_types import STATE
@@ -80,6 +81,8 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
     types, primary_key, names = _call(sessions, group, "definition", table)
     columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
     table = with_columns(table, columns, tuple(primary_key), renamed)
+    if (sort_key := parse_sort_change(sql)) is not None:
+        table = replace(table, sort_key=sort_key)
     after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
     if after != one:
         catalog = gateway.catalog.without_grouped(one).with_grouped(after).with_table(table)

@@ -23,6 +23,7 @@ from ....errors import Error, OperationalError, SerializationError
 from ....gateway.connections.table_locks import DdlScope
 from ....shards.names import user_table
 from ....sql.classify import StatementKind
+from ....sql.clauses import parse_sort_change
 from ....sql.constraints import columns_at, is_of_table, without_unique_keys
 from ....sql.declared_types import as_duckdb
 from ....sql.lexer import significant
@@ -129,7 +130,8 @@ def _is_compatible(change: GroupedChange) -> bool:
     """Whether statements for the old definition keep their meaning: it adds a column, or is about no column."""
     statement = Statement(change.sql)
     if statement.kind is StatementKind.ALTER:
-        return bool(change.undoing and item_added(action_of(change.sql)))
+        adds_column = bool(change.undoing and item_added(action_of(change.sql)))
+        return adds_column or parse_sort_change(change.sql) is not None
     return (
         statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
         or statement.object_kind == "INDEX"

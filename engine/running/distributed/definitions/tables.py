@@ -32,6 +32,7 @@ from ....sql.clauses import CreateTable, ShardClause, parse_create_table
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
 from ....sql.sequences import in_groups
+from ....sql.sort_keys import sort_clause
 from ....sql.statement import Statement
 from ....storage import interruption
 from ....system_tables.filling import fill_system_tables
@@ -133,7 +134,7 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
         others = () if table.is_pinned else gateway.catalog.grouped.values()
         places = parts_in(strategy, groups, others if beside is None else [beside])
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
-    definition = _within(strategy, shards)
+    definition = sort_clause(table.sort_key) + _within(strategy, shards)
     if made.clause.replication:
         definition += f" REPLICATION {made.clause.replication}"
     if creation.pattern is None:

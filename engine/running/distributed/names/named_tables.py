@@ -36,7 +36,9 @@ _HAS_TARGET = _CHANGES_ROWS | {
     StatementKind.CREATE_INDEX,
     StatementKind.COMMENT,
 }
-_UPKEEP = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE"})
+_UPKEEP = frozenset(
+    {"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE", "OPTIMIZE", "TABLE"}
+)
 
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
@@ -64,7 +66,7 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
             asked = parse_lock(statement.text)
             locked = asked.tables if isinstance(asked, LockTable) else ()
             return [one for name in locked if (one := find(context, name)) is not None]
-        case StatementKind.CHECKPOINT:  # VACUUM and ANALYZE
+        case StatementKind.CHECKPOINT:  # VACUUM, ANALYZE and OPTIMIZE
             at = next((at for at, lexeme in enumerate(lexemes) if lexeme.upper not in _UPKEEP), len(lexemes))
             name = name_at(lexemes, at)
             table = None if name is None else find(context, name[0])

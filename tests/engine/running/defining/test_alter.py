@@ -59,7 +59,6 @@ FORMS = [
     "ADD FOREIGN KEY (v) REFERENCES t (k)",
     "DROP CONSTRAINT pk",
     "SET PARTITIONED BY (k)",
-    "SET SORTED BY (k)",
     "SET (x = 1)",
     "ADD a INT, ADD b INT",
     "FROBNICATE",

@@ -1,0 +1,77 @@
+"""Suggests the sort key under which some queries would skip the most row groups. It reads only their filters."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from sqlglot import exp
+
+from ..catalog.model import Catalog, Table
+from ..errors import Error
+from ..lazy import dataclass
+from ..sql.fingerprint import number_parameters
+from ..sql.sort_keys import SortColumn, SortKey, is_sortable
+from .analysis import analyse, conjuncts
+from .rewrite.names import owner
+
+_EQUALITIES = (exp.EQ, exp.NullSafeEQ, exp.In)
+_RANGES = (exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Between)
+_MOST_COLUMNS = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Filter:
+    """The columns of a table that one scan compares with constants: for equality, and as a range."""
+
+    table: tuple[str, str]
+    equal: frozenset[str]
+    ranged: frozenset[str]
+
+
+def filters_in(sql: str, catalog: Catalog) -> Iterator[Filter]:
+    """Yield the filters of a query, except those that a unique key serves. It has none if it is not understood."""
+    analysis = None
+    with suppress(Error, RecursionError):
+        analysis = analyse(number_parameters(sql), catalog)
+    if analysis is None:
+        return
+    for ref in analysis.refs:
+        if not isinstance(ref.scope, exp.Select) or (where := ref.scope.args.get("where")) is None:
+            continue
+        sortable = {one.name.lower(): one.name for one in ref.table.columns if is_sortable(one)}
+        equal, ranged = set[str](), set[str]()
+        for condition in conjuncts(where.this):
+            column = _compared_column(condition)
+            if column and owner(analysis, ref.scope, column) is ref and column.name.lower() in sortable:
+                (equal if isinstance(condition, _EQUALITIES) else ranged).add(sortable[column.name.lower()])
+        if (equal or ranged) and not _is_unique(ref.table, equal):
+            yield Filter(ref.table.key, frozenset(equal), frozenset(ranged - equal))
+
+
+def suggested_key(weights: Mapping[Filter, float]) -> SortKey:
+    """Return a sort key for the filters of one table, given how often each is used.
+
+    A column helps only the filters that fix all columns before it, so an equality counts twice as much as a range.
+    """
+    names: list[str] = []
+    while len(names) < _MOST_COLUMNS:
+        scores = defaultdict[str, float](float)
+        for one, weight in weights.items():
+            for name in (one.equal | one.ranged).difference(names) if one.equal.issuperset(names) else ():
+                scores[name] += weight * (2 if name in one.equal else 1)
+        if not scores:
+            break
+        names.append(max(sorted(scores), key=scores.__getitem__))
+    return tuple(map(SortColumn, names))
+
+
+def _compared_column(condition: exp.Expr) -> exp.Column | None:
+    columns = list(condition.find_all(exp.Column)) if isinstance(condition, _EQUALITIES + _RANGES) else []
+    return columns[0] if len(columns) == 1 and columns[0].parent is condition else None
+
+
+def _is_unique(table: Table, columns: set[str]) -> bool:
+    keys = (table.primary_key, *(key.columns for key in table.unique_keys))
+    return any(key and columns.issuperset(key) for key in keys)

@@ -1,0 +1,46 @@
+"""Validates `SORTED BY`, and keeps a sort key in step with its columns. Only the catalog changes; compaction sorts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ...catalog.model import Table
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.gateway import Gateway
+from ...gateway.table_format import check_upgraded
+from ...sql.sort_keys import SortKey, is_sortable, usable_prefix
+from ...transactions.mapped_keys import hides_rowid
+from ...types import Column
+
+
+def check_sort_key(gateway: Gateway, table: Table, key: SortKey) -> None:
+    """Raise errors.Error unless a table can be sorted by a key."""
+    if not key:
+        return
+    columns, seen = {column.name.lower(): column for column in table.columns}, set[Column]()
+    for one in key:
+        if (column := columns.get(one.name.lower())) is None:
+            raise ProgrammingError(f'column "{one.name}" named in SORTED BY does not exist', sqlstate="42703")
+        if column in seen:
+            raise ProgrammingError(f'column "{one.name}" appears twice in SORTED BY', sqlstate="42701")
+        if not is_sortable(column):
+            raise NotSupportedError(
+                f'cannot sort a table by column "{column.name}" of type {column.type}',
+                hint="Store the value that queries filter by in a column of a scalar type.",
+            )
+        seen.add(column)
+    if hides_rowid(table):
+        raise NotSupportedError(
+            f'cannot sort table "{table.name}" because it has a column named rowid',
+            hint="Rename that column.",
+        )
+    check_upgraded(gateway, "sort")
+
+
+def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str, str] | None) -> SortKey:
+    """Return what remains of a key when its table has got these columns. renamed: the old and new name of one."""
+    old, new = renamed or ("", "")
+    return usable_prefix(
+        tuple(replace(one, name=new) if one.name.lower() == old.lower() else one for one in key), columns
+    )

@@ -1,0 +1,72 @@
+"""A table's sort key, as `SORTED BY (…)` declares it and as ORDER BY applies it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from ..lazy import dataclass, regex
+from ..types import Column, quote_identifier
+
+_UNSORTABLE = regex(r"(?s)(?:STRUCT|TUPLE|MAP|UNION|VARIANT|GEOMETRY|AGGREGATE_STATE|JSON)\b.*|.*\]")
+
+
+@dataclass(frozen=True, slots=True)
+class SortColumn:
+    """One column of a sort key."""
+
+    name: str
+    is_descending: bool = False
+    nulls_first: bool = False
+
+    @property
+    def direction(self) -> str:
+        """Its direction in full, so that no session setting can change it."""
+        return f"{'DESC' if self.is_descending else 'ASC'} NULLS {'FIRST' if self.nulls_first else 'LAST'}"
+
+
+SortKey: TypeAlias = tuple[SortColumn, ...]
+
+
+def is_sortable(column: Column) -> bool:
+    """Return whether a column's type has a minimum and a maximum by which DuckDB can skip row groups."""
+    return _UNSORTABLE.fullmatch(column.type) is None
+
+
+def sort_key_text(key: SortKey) -> str:
+    """Return the list that follows SORTED BY, without its parentheses."""
+    return ", ".join(
+        quote_identifier(one.name) + " DESC" * one.is_descending + " NULLS FIRST" * one.nulls_first
+        for one in key
+    )
+
+
+def sort_clause(key: SortKey) -> str:
+    """Return the clause of CREATE TABLE with a trailing space, or nothing for an empty key."""
+    return f"SORTED BY ({sort_key_text(key)}) " if key else ""
+
+
+def usable_prefix(key: SortKey, columns: Sequence[Column]) -> SortKey:
+    """Return a key up to its first column that is missing or not sortable."""
+    names = {column.name.lower() for column in columns if is_sortable(column)}
+    return key[: next((at for at, one in enumerate(key) if one.name.lower() not in names), len(key))]
+
+
+def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]:
+    """Return the expression and direction of each usable part of a key, for a FROM clause with just these columns.
+
+    Texts are sorted by their bytes whatever their collation, since zone maps compare bytes.
+    """
+    names, terms = [column.name.lower() for column in columns], []
+    for one in usable_prefix(key, columns):
+        at = names.index(one.name.lower())
+        value = f"TRY_CAST(#{at + 1} AS {columns[at].type})"  # Arrow carries an enum as its text.
+        terms.append(
+            (f"system.main.encode({value})" if columns[at].type == "VARCHAR" else value, one.direction)
+        )
+    return terms
+
+
+def order_by(terms: Sequence[tuple[str, str]]) -> str:
+    """Return the ORDER BY clause for `sort_terms`."""
+    return f"ORDER BY {', '.join(map(' '.join, terms))}"

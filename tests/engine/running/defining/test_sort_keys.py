@@ -1,0 +1,109 @@
+"""SORTED BY is validated, follows its columns, and survives everything that copies or moves a table."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.database import Database
+from tests.engine.gateway.support import error_of, rows
+from tests.engine.running.distributed.both import opened
+
+TABLE = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b TEXT, tags INT[])"
+LOAD = "INSERT INTO t (id, a) SELECT range, -range FROM range(40)"
+KEY = '"a" DESC NULLS FIRST, "b"'
+
+
+def key_after(session, *statements, table="t"):
+    for sql in statements:
+        session.execute(sql).close()
+    return rows(session, f"SELECT sort_key FROM duckraft.sort_keys WHERE table_name = '{table}'")[0][0]
+
+
+@pytest.mark.sql
+@pytest.mark.parametrize(
+    "clauses", ["SORTED BY ({}) SHARD BY HASH (id)", "SHARD BY HASH (id) SORTED BY ({})"]
+)
+def test_the_key_follows_ddl(session, clauses):
+    assert key_after(session, f"{TABLE} {clauses.format(KEY)}", LOAD) == KEY
+    assert key_after(session, "BEGIN", "ALTER TABLE t RESET SORTED BY", "ROLLBACK") == KEY
+    assert key_after(session, "ALTER TABLE t RESET SORTED BY") is None
+    assert (
+        key_after(session, "ALTER TABLE t SET SORTED BY (a, b, id)", "ALTER TABLE t RENAME a TO c")
+        == '"c", "b", "id"'
+    )
+    assert key_after(session, "ALTER TABLE t DROP b", "ALTER TABLE t RENAME TO u", table="u") == '"c"'
+
+
+@pytest.mark.sql
+def test_optimize_sorts_every_shard(session):
+    inversions = "SELECT count(*) FROM t x JOIN t y ON y.rowid = x.rowid + 1 WHERE y.a < x.a"
+    key_after(session, TABLE, LOAD, "ALTER TABLE t SET SORTED BY (a)")
+    assert rows(session, inversions)[0][0] > 30
+    session.execute("OPTIMIZE TABLE t")
+    assert rows(session, inversions) == [(0,)]
+    assert rows(session, "SELECT rows, sorted_rows, runs FROM duckraft.sort_keys") == [(40, 40, 1)]
+
+
+@pytest.mark.sql
+def test_a_materialized_view_is_sorted_like_a_table(session):
+    create = "CREATE MATERIALIZED VIEW m SORTED BY (a) AS SELECT a, id FROM t"
+    assert key_after(session, TABLE, LOAD, create, "REFRESH MATERIALIZED VIEW m", table="m") == '"a"'
+    assert (
+        key_after(session, "ALTER MATERIALIZED VIEW m SET SORTED BY (id)", "OPTIMIZE TABLE m", table="m")
+        == '"id"'
+    )
+
+
+@pytest.mark.sql
+def test_wrong_statements_change_nothing(session):
+    session.execute(f"{TABLE} SORTED BY ({KEY})")
+    states = {
+        "ALTER TABLE t SET SORTED BY (missing)": "42703",
+        "ALTER TABLE t SET SORTED BY (a, A)": "42701",
+        "ALTER TABLE t SET SORTED BY (tags)": "0A000",
+        "ALTER TABLE t SET SORTED BY (lower(b))": "0A000",
+        "ALTER TABLE t SET SORTED BY ()": "42601",
+        "ALTER TABLE t RESET SORTED BY (a)": "42601",
+        "CREATE TABLE u (a INT) SORTED BY (b)": "42703",
+        "CREATE TABLE u (rowid INT, a INT) SORTED BY (a)": "0A000",
+        "CREATE TEMP TABLE u (a INT) SORTED BY (a)": "42P16",
+        "OPTIMIZE t": "42601",
+        "OPTIMIZE TABLE u": "42P01",
+    }
+    assert {sql: error_of(session, sql).sqlstate for sql in states} == states
+    assert key_after(session) == KEY
+
+
+@pytest.mark.sql
+def test_a_key_is_suggested_from_recent_filters(session):
+    session.execute(TABLE)
+    for condition in ("a > 5 - 1 AND t.b = 'x'", "b IN ('y', 'z') AND a + id = 1", *["id = 1"] * 5):
+        rows(session, f"SELECT count(*) FROM t WHERE {condition}")
+    assert rows(session, "SELECT suggested_sort_key, runs FROM duckraft.sort_keys") == [('"b", "a"', None)]
+
+
+@pytest.mark.slow
+def test_the_key_survives_resharding_reopening_a_restore_a_dump_and_an_export(tmp_path):
+    with Database.open(tmp_path / "db") as database:
+        database.backups.configure(str(tmp_path / "archive"))
+        session = database.session()
+        create = f"{TABLE.replace('PRIMARY KEY', '')} SORTED BY ({KEY})"
+        assert key_after(session, create, LOAD, "ALTER TABLE t ADD PRIMARY KEY (id)") == KEY
+        assert key_after(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 3", "BACKUP") == KEY
+        assert key_after(session, "RESTORE TABLE t AS OF 'now' AS u", table="u") == KEY
+    with Database.open(tmp_path / "db") as database:
+        session = database.session()
+        assert key_after(session, f"EXPORT DATABASE '{tmp_path}/export'") == KEY
+        dump = [sql for (sql,) in rows(session, "SELECT sql FROM duckraft.definitions ORDER BY position")]
+    for statements in (dump, [f"IMPORT DATABASE '{tmp_path}/export'"]):
+        with Database.open() as database:
+            assert key_after(database.session(), *statements) == KEY
+
+
+@pytest.mark.slow
+def test_the_key_moves_to_groups_and_back():
+    with opened("east", "west") as both:
+        key_after(both.session, f"{TABLE} SORTED BY ({KEY})", LOAD)
+        assert key_after(both.session, "ALTER TABLE t ON GROUPS (east, west)") == KEY
+        assert [key_after(both.groups[name].session()) for name in ("east", "west")] == [KEY, KEY]
+        assert key_after(both.session, "ALTER TABLE t ON ALL NODES") == KEY
