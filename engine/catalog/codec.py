@@ -8,10 +8,11 @@ Leaves to others: checksums, format numbers and files (`store.py`); the JSON of 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import json
+from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
-from functools import cache, lru_cache
+from functools import cache
 from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
@@ -50,6 +51,20 @@ _T = TypeVar("_T")
 
 class MalformedCatalogError(ValueError):
     """A JSON value is not a catalog. The message says which part of it, for the person who has to repair it."""
+
+
+def catalog_texts(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[str]:
+    """Yield what each encoder makes of `catalog_to_json`, without encoding an unchanged table again."""
+    body = catalog_to_json(replace(catalog, tables={}))
+    tables = [catalog.tables[key] for key in sorted(catalog.tables)]
+    for encoder in encoders:
+        for table in tables:
+            if encoder not in table.encoded:
+                table.encoded[encoder] = encoder.encode(table_to_json(table))
+        join, texts = encoder.item_separator.join, {name: encoder.encode(one) for name, one in body.items()}
+        texts["tables"] = f"[{join([table.encoded[encoder] for table in tables])}]"
+        names = sorted(texts) if encoder.sort_keys else texts
+        yield "{" + join(f'"{name}"{encoder.key_separator}{texts[name]}' for name in names) + "}"
 
 
 def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
@@ -244,17 +259,11 @@ def table_to_json(table: Table) -> dict[str, Any]:
         **({"constraint_names": list(table.constraint_names)} if table.constraint_names else {}),
         **({"layout": table.layout} if table.layout else {}),
         **({"is_pinned": True} if table.is_pinned else {}),
-        **({"unique_keys": list(map(_key_to_json, table.unique_keys))} if table.unique_keys else {}),
-        **({"indexes": list(map(_key_to_json, table.indexes))} if table.indexes else {}),
+        **({"unique_keys": _to_json(table.unique_keys)} if table.unique_keys else {}),
+        **({"indexes": _to_json(table.indexes)} if table.indexes else {}),
         **({"has_bare_shards": True} if table.has_bare_shards else {}),
         **({"sort_key": _to_json(table.sort_key)} if table.sort_key else {}),
     }
-
-
-@lru_cache(maxsize=1 << 14)
-def _key_to_json(key: UniqueKey | TableIndex) -> Any:
-    """Return JSON that the caller must not modify. It is cached because each DDL statement saves all tables."""
-    return _to_json(key)
 
 
 def table_from_json(value: Any) -> Table:

@@ -145,6 +145,8 @@ class Table:
     has_bare_shards: bool = False
     """Whether its shards have no DuckDB keys or indexes, and get none. Tables of earlier releases may have some."""
     sort_key: SortKey = ()
+    encoded: dict[object, str] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """Caches its JSON by encoder, because each DDL statement saves all tables."""
 
     @property
     def key(self) -> tuple[str, str]:

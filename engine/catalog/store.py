@@ -22,7 +22,7 @@ from ..errors import CatalogFileError, InternalError, OperationalError, invarian
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
 from .archiving import ArchiveSettings
-from .codec import MalformedCatalogError, catalog_from_json, catalog_to_json
+from .codec import MalformedCatalogError, catalog_from_json, catalog_texts
 from .model import Catalog
 from .resharding import Resharding
 from .triggers import triggers_of
@@ -66,6 +66,9 @@ FORMAT_WITH_BARE_SHARDS = 15
 """That of a database with local keys or indexes that exist only in the catalog. Earlier programs expect DuckDB to have
 them. It is also that of one with sort keys, which they would forget."""
 NEWEST_FORMAT = FORMAT_WITH_BARE_SHARDS
+
+_AS_STORED = json.JSONEncoder()
+_CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
 
 class CatalogStore:
@@ -187,7 +190,7 @@ class NewerFormatError(ValueError):
 
 def encode(catalog: Catalog) -> bytes:
     """The bytes of a catalog file."""
-    return _envelope(_format_of(catalog), catalog_to_json(catalog))
+    return _enclosed(_format_of(catalog), *catalog_texts(catalog, _AS_STORED, _CANONICAL))
 
 
 def _format_of(catalog: Catalog) -> int:
@@ -261,7 +264,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
     if not isinstance(outer, dict) or outer.keys() != {"checksum", "format", "catalog"}:
         raise MalformedCatalogError("it is JSON, but not a catalog")
     found, body = outer["format"], outer["catalog"]
-    if outer["checksum"] != _checksum(found, body):
+    if outer["checksum"] != _checksum(found, _CANONICAL.encode(body)):
         raise MalformedCatalogError("its checksum is wrong")
     if type(found) is not int or found < 1:
         raise MalformedCatalogError(f"its format is {found!r}")
@@ -274,13 +277,16 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
 
 
 def _envelope(number: int, body: Any) -> bytes:
-    outer = {"checksum": _checksum(number, body), "format": number, "catalog": body}
-    return (json.dumps(outer) + "\n").encode()
+    return _enclosed(number, _AS_STORED.encode(body), _CANONICAL.encode(body))
 
 
-def _checksum(number: Any, body: Any) -> str:
+def _enclosed(number: int, stored: str, canonical: str) -> bytes:
+    return f'{{"checksum": "{_checksum(number, canonical)}", "format": {number}, "catalog": {stored}}}\n'.encode()
+
+
+def _checksum(number: Any, canonical: str) -> str:
     """The checksum over the format and the catalog, independent of blanks and of the order of fields."""
     import hashlib  # Late: a database in memory needs no OpenSSL.
 
-    text = json.dumps([number, body], sort_keys=True, separators=(",", ":"))
+    text = f"[{_CANONICAL.encode(number)},{canonical}]"
     return "sha256:" + hashlib.sha256(text.encode()).hexdigest()

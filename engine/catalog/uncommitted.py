@@ -170,8 +170,14 @@ def redefined(before: Catalog, after: Catalog) -> set[Key]:
     """Return the objects that a plan made by the second catalog cannot read in a snapshot of the first."""
     changed = set[Key]()
     if before.tables is not after.tables or before.grouped is not after.grouped:
-        old, new = ({one.key: _storage(one) for one in state.listed_tables()} for state in (before, after))
-        changed |= {key for key in old.keys() | new.keys() if old.get(key) != new.get(key)}
+        keys = {
+            key
+            for key in {*before.tables, *after.tables}
+            if before.tables.get(key) is not after.tables.get(key)
+        }
+        for key in keys.union(before.grouped, after.grouped):
+            if _storage(before.listed_table(*key)) != _storage(after.listed_table(*key)):
+                changed.add(key)
     definitions = {*before.definitions} ^ {*after.definitions}
     changed |= {one.key[1:] for one in definitions if one.kind not in ("SCHEMA", "TRIGGER")}
     old_sequences, new_sequences = (
@@ -180,8 +186,8 @@ def redefined(before: Catalog, after: Catalog) -> set[Key]:
     return changed | {key for key, _ in old_sequences ^ new_sequences}
 
 
-def _storage(table: Table) -> object:
-    return table.columns, table.placements, table.strategy.key
+def _storage(table: Table | None) -> object:
+    return None if table is None else (table.columns, table.placements, table.strategy.key)
 
 
 def locked_names(catalog: Catalog) -> set[str]:

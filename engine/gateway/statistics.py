@@ -75,7 +75,12 @@ class ShardStatistics:
 
     def bytes(self, table: Table, shard: int) -> int:
         """About how many bytes these rows take when they are moved, uncompressed."""
-        return round(self.rows(table, shard) * self._width(table))
+        return self.bytes_of(table, self.rows(table, shard))
+
+    def rough_bytes(self, table: Table, shard: int) -> int:
+        """Return an estimate like `bytes` that takes no query for each table. Unmeasured values count 8 bytes each."""
+        _, width = self._widths.get(table.key, (0, 8 * len(table.columns)))
+        return round(self.rows(table, shard) * width)
 
     def bytes_of(self, table: Table, rows: int) -> int:
         """As `bytes`, of so many rows: for who has counted them."""

@@ -77,7 +77,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
                 _put(connection, "source_databases", databases.table(names))
                 _fill(connection, databases.CONTENTS)
             if shown.definitions != version:
-                _fill_definitions(connection, gateway)
+                _fill_definitions(connection, gateway, measures=resized)
             elif resized:
                 _fill_sizes(connection, gateway)
             if lacks_views:
@@ -112,7 +112,7 @@ def _install(connection: duck.Connection, database: str) -> None:
     _fill(connection, static.CONTENTS)
 
 
-def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
+def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
     """What follows from the definitions: the version that it shows is the one that was in force when it began."""
     _put(connection, "source_declared", _declared(gateway))
     _put(connection, "source_materialized", _materialized(gateway))
@@ -125,7 +125,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
     _put(connection, "source_types", static.types_of(used, enums))
     _put(connection, "source_defaults", static.defaults(duck.rows(connection, contents.DEFAULTS)))
     _put(connection, "source_index_parts", static.index_parts(duck.rows(connection, contents.INDEXES)))
-    _put(connection, "source_bytes", _bytes(connection, gateway))
+    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
     for name, rows in roles.tables(gateway.catalog.access).items():
         _put(connection, name, rows)
     for filled in (roles.CONTENTS, contents.DEFINITIONS, LOOKUPS):
@@ -135,7 +135,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
 def _fill_sizes(connection: duck.Connection, gateway: Gateway) -> None:
     """What changes although the definitions do not."""
     _fill(connection, {name: contents.SOURCES[name] for name in ("source_tables", "source_sequences")})
-    _put(connection, "source_bytes", _bytes(connection, gateway))
+    _put(connection, "source_bytes", _bytes(connection, gateway, measures=True))
     _fill(connection, {"pg_class": contents.DEFINITIONS["pg_class"]})
     _fill(connection, {"look_relations": LOOKUPS["look_relations"]})
 
@@ -231,8 +231,9 @@ def _partial(gateway: Gateway) -> static.Columns:
     )
 
 
-def _bytes(connection: duck.Connection, gateway: Gateway) -> static.Columns:
-    """About how many bytes the rows of each table take."""
+def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
+    """About how many bytes the rows of each table take. measures: whether that is worth a query for each."""
+    size_of = gateway.statistics.bytes if measures else gateway.statistics.rough_bytes
     oids = {
         (schema.lower(), name.lower()): oid
         for oid, schema, name in duck.rows(
@@ -240,7 +241,7 @@ def _bytes(connection: duck.Connection, gateway: Gateway) -> static.Columns:
         )
     }
     sizes = {
-        oids[table.key]: sum(gateway.statistics.bytes(table, n) for n in range(table.strategy.shard_count))
+        oids[table.key]: sum(size_of(table, n) for n in range(table.strategy.shard_count))
         for table in gateway.catalog.ready_tables()
         if table.key in oids
     }

@@ -67,7 +67,7 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
     if kind in _CERTAIN:
         is_doubtful = not _are_certain(texts, kind)
     else:  # Arrow would also read hexadecimal numbers.
-        is_doubtful = _joined(texts)[0].translate(None, b"-0123456789")
+        is_doubtful = bool(_joined(texts)[0].translate(None, b"-0123456789"))
     if is_doubtful:
         raise ValueError(kind)
     return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])

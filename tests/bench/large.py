@@ -161,15 +161,24 @@ def load_command(layout, kind, rows):
 @click.option("--count", default=TABLES, show_default=True, type=click.IntRange(min=1))
 def tables(count):
     """Many small keyed tables in little memory."""
-    filled = 0
+    filled, creates_ms = 0, []
     with (
         deployed("server", TABLES_MEMORY_LIMIT) as (cluster, on),
         connect(cluster) as connection,
         _reported(lambda: f"after {filled} tables"),
     ):
         while filled < count:
+            began_s = time.perf_counter()
             _create(connection, f"event{filled}", KEYS["uuid"], on)
+            creates_ms.append((time.perf_counter() - began_s) * 1000)
             load(connection, f"event{filled}", KEYS["uuid"], 0, TABLE_ROWS)
             filled += 1
         resident = _resident(cluster)
+        lookup_ms = _median_ms(
+            connection, ["SELECT oid FROM pg_catalog.pg_class WHERE relname = 'event0'"], 1
+        )
+    first_ms, last_ms = map(statistics.median, (creates_ms[:20], creates_ms[-20:]))
     click.echo(f"{count} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: {resident}")
+    click.echo(
+        f"CREATE TABLE: {first_ms:.0f} ms at first, {last_ms:.0f} ms at last; first pg_class query {lookup_ms:.0f} ms"
+    )

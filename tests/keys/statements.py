@@ -42,7 +42,7 @@ class Table:
 
 TABLES = (
     Table("plain", "id", "SHARD BY HASH (id)"),
-    Table("composite", "tenant, id", "SHARD BY HASH (tenant)"),
+    Table("composite", "tenant, id", "SHARD BY HASH (tenant) SORTED BY (tenant, v)"),
     Table("texts", "url", "SHARD BY HASH (url)"),
     Table("two_keys", "tenant, id", "SHARD BY HASH (tenant)", "tenant, code"),
     Table("spanning", "id", "SHARD BY HASH (id)", "code"),
