@@ -2,8 +2,8 @@
 
 The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
 rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that
-are inserted between two steps do not widen its zone map. Any rows can be moved safely, so concurrent writes can only
-make the order less perfect. All functions raise errors.Error.
+are inserted between two steps do not widen its zone map. Only wide rows take smaller steps. Any rows can be moved
+safely, so concurrent writes can only make the order less perfect. All functions raise errors.Error.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ from dataclasses import replace
 from ..storage import duck
 from . import policy
 from .policy import RowGroup, Step
-from .row_groups import ShardTable, live_rows
+from .row_groups import ShardTable, among, live_rows
 from .sorted_runs import Zone, joined, rows_in, runs_of
 
 BLOCK_ROWS = 2048
+_STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
+_SAMPLE_ROWS = 256
 _SORTED_RUNS = 4
 _OPEN_GROUPS = 3
 """A step chooses among no more rows than so many row groups have. Unsorted rows beyond that take another pass."""
@@ -62,6 +64,16 @@ def _position_among(starts: Sequence[int], first: int, end: int) -> str:
     middle = (first + end) // 2
     below, above = _position_among(starts, first, middle), _position_among(starts, middle, end)
     return f"CASE WHEN rowid < {starts[middle]} THEN {below} ELSE {above} END"
+
+
+def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_bytes: int | None) -> int:
+    """Return how many rows a step may sort in memory, judging by the text of some. limit_bytes: `memory_limit`."""
+    sample = f"(FROM {table.source} WHERE {among(step)} LIMIT {_SAMPLE_ROWS})"
+    (widths,) = duck.rows(
+        connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
+    )
+    most_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
+    return min(policy.FULL_ROWS, 1 + int(most_bytes / sum(width or 1 for width in widths)))
 
 
 class Merge:

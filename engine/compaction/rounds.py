@@ -12,14 +12,13 @@ from dataclasses import field
 from ..errors import DataError, Error, IntegrityError, ProgrammingError
 from ..lazy import dataclass
 from ..sql.sort_keys import order_by, sort_terms
-from ..transactions import mapped_keys
 from ..transactions.store import ShardStore
 from . import policy
-from .merge import Merge, blocks_by_group
+from .merge import Merge, blocks_by_group, step_rows
 from .policy import FULL_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, located, row_groups, tables_on
 from .sorted_runs import Zone, rows_in, to_merge
-from .steps import ShardSteps, Wait, hides_rowid
+from .steps import Lowest, ShardSteps, Wait, hides_rowid
 
 _STEPS_PER_CHECKPOINT = 16
 _UNBOUNDED_ROWS = 8 * FULL_ROWS
@@ -70,11 +69,15 @@ class Round:
         """Take one step at a time, and yield how many rows it has moved."""
         self._steps.free(wait)  # This also ends the last row group, which may be among those to empty.
         yield 0
-        unfreed = 0
+        unfreed: list[int] = []
         for table in tables:
+            # A checkpoint ends a row group, and the small steps of a merge must not leave small ones to merge again.
+            least_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
             for moved in self._move(table, wait):
                 yield moved
-                if not (unfreed := (unfreed + 1) % _STEPS_PER_CHECKPOINT):
+                unfreed.append(moved)
+                if len(unfreed) >= _STEPS_PER_CHECKPOINT and sum(unfreed) >= least_rows:
+                    unfreed.clear()
                     self._steps.free(wait)
                     yield 0
         if unfreed:
@@ -95,14 +98,15 @@ class Round:
             self._history.refused[table.name] = error
 
     def _sort(self, table: ShardTable, terms: _Terms, wait: Wait) -> Iterator[int]:
-        # For a constant limit DuckDB would use a heap, which is slower than sorting.
-        order, self.progress = f"{order_by(terms)} LIMIT (SELECT {policy.FULL_ROWS})", 0.0
+        self.progress = 0.0
         for _ in range(_PASSES):
             last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
             merge, before, done, total = Merge(table, blocks), self.progress, 0, rows_in(blocks)
             # The rowids of a deleted tail are used again, so open blocks might never become empty.
             while done < total and (step := self._next_step(merge)):
-                done += (moved := self._steps.move(table.name, step, wait, order))
+                with self._store.key_maps.connect() as connection:
+                    rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
+                done += (moved := self._steps.move(table.name, step, wait, Lowest(rows, order_by(terms))))
                 share = min(done / total, 1) / (1 if merge.is_exact else 2)
                 self.progress = max(self.progress, before + (1 - before) * share)
                 yield moved
@@ -118,7 +122,7 @@ class Round:
         """Return the sort key of a table, or nothing if it has none or cannot be sorted in bounded steps."""
         catalog = self._store.key_maps.catalog()
         known = None if catalog is None else catalog.tables.get(table.key)
-        if known is None or mapped_keys.hides_rowid(known) or table.name in self._history.refused:
+        if known is None or table.name in self._history.refused:
             return ()
         is_unbounded = table.has_index and table.stored_rows > _UNBOUNDED_ROWS and not self._policy.sorts_all
         return () if is_unbounded else sort_terms(known.sort_key, known.columns)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ..errors import IntegrityError, invariant
+from ..lazy import dataclass
 from ..storage import duck, interruption, shard
 from ..storage.table_info import generated_columns
 from ..transactions.store import ShardStore
@@ -24,12 +25,21 @@ Wait = Callable[[Callable[[], bool]], bool]
 """Waits a limited time for a condition, and returns whether it holds."""
 
 _MOVED = 'temp.main."duckraft moved"'
+_CHOSEN = 'temp.main."duckraft chosen"'
 _ATTEMPTS = 3
 _ALL_ROWS = [range(duck.FIRST_NEW_ROW)]
 
 
 class ShardBusyError(Exception):
     """A step has yielded to transactions, readers, a backup or resharding."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lowest:
+    """Restricts a step to so many of its rows, the first by an ORDER BY clause, and appends them in that order."""
+
+    rows: int
+    order: str
 
 
 class ShardSteps:
@@ -40,11 +50,8 @@ class ShardSteps:
         self._store = store
         self._identity = shard.qualified(store.number, "duckraft", "identity")
 
-    def move(self, table: str, step: Step, wait: Wait, order: str = "") -> int:
-        """Delete these rows of a table and append them again, and return how many there were.
-
-        order: an ORDER BY clause with a LIMIT, to move only the first of them, in that order.
-        """
+    def move(self, table: str, step: Step, wait: Wait, lowest: Lowest | None = None) -> int:
+        """Delete these rows of a table and append them again, and return how many there were."""
         store, shared = self._store, self._transactions
         with self._without_writers(wait), store.mutex:
             self._check()
@@ -54,7 +61,7 @@ class ShardSteps:
                 store.mutex.admitting_write_sets(),
                 store.key_maps.connect() as connection,
             ):
-                count = _begin_move(connection, table, step, order)
+                count = _begin_move(connection, table, step, lowest)
                 with shared.memory.reserve(), shared.gate.committing(), shared.watches.unchanged():
                     self._check()
                     _require(not self.is_resharded(table))
@@ -144,27 +151,35 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
     return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 
-def _begin_move(connection: duck.Connection, table: str, step: Step, order: str = "") -> int:
+def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Lowest | None = None) -> int:
     """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
     duck.execute(connection, "BEGIN")
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = generated_columns(connection, table, described)
     aliases = {name: f"c{at}" for at, (name, *_) in enumerate(described)}
     stored = [name for name in aliases if name not in generated]
-    condition, order = ("true", "") if hides_rowid(connection, table) else (among(step), order)
-    values = ", ".join(aliases[name] for name in stored)
-    duck.execute(
-        connection,
-        f"CREATE TEMP TABLE {_MOVED} AS SELECT {values}, rowid AS id"
-        f" FROM {table} AS t({', '.join(aliases.values())}) WHERE {condition} {order or 'ORDER BY rowid ASC'}",
+    source, values = (
+        f"{table} AS t({', '.join(aliases.values())})",
+        ", ".join(aliases[name] for name in stored),
     )
-    if order:
-        condition = f"({condition}) AND rowid IN (SELECT id FROM {_MOVED})"
+    condition, order = among(step), "ORDER BY rowid ASC"
+    if hides_rowid(connection, table):
+        condition, lowest = "true", None
+    if lowest is not None:
+        # Only the keys of the other rows are sorted. For a constant limit DuckDB would use a heap, which is slower.
+        chosen = f"SELECT rowid FROM {source} WHERE {condition} {lowest.order} LIMIT (SELECT {lowest.rows})"
+        duck.execute(connection, f"CREATE TEMP TABLE {_CHOSEN}(id) AS {chosen}")
+        condition, order = f"({condition}) AND rowid IN (FROM {_CHOSEN})", lowest.order
+    duck.execute(
+        connection, f"CREATE TEMP TABLE {_MOVED} AS SELECT {values} FROM {source} WHERE {condition} {order}"
+    )
     ((deleted,),) = duck.rows(connection, f"DELETE FROM {table} WHERE {condition}")
     names = ", ".join(map(quote_identifier, stored))
-    ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) SELECT {values} FROM {_MOVED}")
+    ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) FROM {_MOVED}")
     invariant(deleted == inserted, "compaction appends the rows that it deletes")
     duck.execute(connection, f"DROP TABLE {_MOVED}")
+    if lowest is not None:
+        duck.execute(connection, f"DROP TABLE {_CHOSEN}")
     return int(inserted)
 
 

@@ -9,7 +9,7 @@ others may have changed the scanned table on its shard.
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -29,7 +29,7 @@ from ..sql.reader import Reader
 from ..storage import duck
 from ..storage.arriving import arriving
 from ..storage.operations import Operation
-from ..storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts
+from ..storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts, portions
 from ..storage.settings import Settings, without_time
 from ..transactions import key_locks
 from ..transactions.key_lookups import find_candidates
@@ -55,6 +55,8 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
     from ..transactions.waiting import IfTaken
     from ..transactions.writer import ShardWriter
+
+_SORT_SHARE = 16
 
 
 class LocalParticipant:
@@ -197,8 +199,10 @@ class LocalParticipant:
                     capture.changes.note(Operation(sql))
                 chunks = _Chunks(writer, operations[shard], most_bytes)
                 rows = map(chunks.add, batches) if writer.recording else batches
-                with arriving(writer.connection, ROWS_NAME, schema, rows):
-                    ((count,),) = duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))
+                count = 0
+                for run in self._runs(table, rows):
+                    with arriving(writer.connection, ROWS_NAME, schema, run):
+                        count += duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))[0][0]
                 writer.changed = True
                 chunks.finish()
                 if not write.is_checked_later:
@@ -208,6 +212,12 @@ class LocalParticipant:
             yield load
         for capture in captures:
             capture.finish(self._transactions, has_changed=True)
+
+    def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
+        """Divide a load into statements. Those of a sorted table hold their rows in memory, on all shards at once."""
+        if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
+            return [rows]
+        return portions(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
 
     def _upsert(
         self,

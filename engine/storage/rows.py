@@ -14,6 +14,7 @@ import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, TypeAlias
 from uuid import uuid4
@@ -209,6 +210,20 @@ def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch
     step = -(-batch.num_rows // count)
     for start in range(0, batch.num_rows, step):
         yield batch.slice(start, step)
+
+
+def portions(batches: Iterable[pa.RecordBatch], most_bytes: int) -> Iterator[Iterator[pa.RecordBatch]]:
+    """Divide a stream into streams of about so many bytes. Each must be read to its end before the next is taken."""
+    rest = (part for batch in batches for part in parts(batch, most_bytes))
+
+    def portion(first: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
+        size_bytes = 0
+        for batch in chain([first], rest):
+            yield batch
+            if (size_bytes := size_bytes + batch.nbytes) >= most_bytes:
+                return
+
+    return map(portion, rest)
 
 
 def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[Rows]:

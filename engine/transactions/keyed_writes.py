@@ -26,7 +26,7 @@ from ..storage.settings import Settings
 from ..types import Parameters, quote_identifier
 from .key_lookups import key_for, wanted_hashes
 from .key_map import LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
-from .mapped_keys import MappedKey, hashed_rows, hides_rowid
+from .mapped_keys import MappedKey, hashed_rows
 from .write_set import TableKey
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ class KeyedWrites:
         """One such update in place could make every query read the row's whole row group."""
         catalog = self._maps.catalog()
         known = None if catalog is None else catalog.tables.get(table)
-        if known is None or not known.has_bare_shards or hides_rowid(known):
+        if known is None or not known.has_bare_shards:
             return False
         return any(effect.sets is None or one.name.lower() in effect.sets for one in known.sort_key)
 

@@ -21,7 +21,7 @@ _MONITORED = frozenset(
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
         *("group_replicas", "alerts", "alert_history", "tasks"),
-        *("advice", "shard_load", "node_load"),
+        *("advice", "shard_load", "node_load", "sort_keys"),
         *("statements", "statements_window", "slow_queries", "metrics"),
         *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
     }

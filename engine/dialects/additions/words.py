@@ -36,7 +36,7 @@ WORDS = frozenset(
 """No names to DuckDB, unless they are quoted."""
 
 _BEFORE_JOIN = frozenset({"ANTI", "ASOF", "POSITIONAL", "SEMI"})
-_BEFORE_BY = frozenset({"GROUP", "INCREMENT", "ORDER", "OWNED", "PARTITION", "SHARD"})
+_BEFORE_BY = frozenset({"GROUP", "INCREMENT", "ORDER", "OWNED", "PARTITION", "SHARD", "SORTED"})
 _JOINS = frozenset({"JOIN", "LEFT", "RIGHT", "FULL", "INNER"})
 _SYMBOLS = frozenset(
     {"", ".", ",", ")", "]", ";", "=", "<", ">", "<=", ">=", "<>", "!=", "||", "::", "/", "%"}

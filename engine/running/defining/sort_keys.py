@@ -40,6 +40,8 @@ def check_sort_key(gateway: Gateway, table: Table, key: SortKey) -> None:
 
 def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str, str] | None) -> SortKey:
     """Return what remains of a key when its table has got these columns. renamed: the old and new name of one."""
+    if any(column.name.lower() == "rowid" for column in columns):
+        return ()
     old, new = renamed or ("", "")
     return usable_prefix(
         tuple(replace(one, name=new) if one.name.lower() == old.lower() else one for one in key), columns

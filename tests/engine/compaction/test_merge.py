@@ -150,3 +150,16 @@ def test_each_replica_sorts_its_own_copy(tmp_path, monkeypatch):
                 session.execute("CHECKPOINT")
         members.primary().run("ALTER TABLE t SET SORTED BY (k)")
         wait_for(lambda: all(map(is_sorted, sessions)))
+
+
+@pytest.mark.slow
+def test_wide_rows_are_loaded_and_merged_in_little_memory(tmp_path):
+    with Database.open(tmp_path, shards=1, threads=2, memory_limit="128MB") as database:
+        session = database.session()
+        session.execute("CREATE TABLE t (id INT, k INT, v TEXT) SORTED BY (k)")
+        session.execute(
+            "INSERT INTO t SELECT range, hash(range) % 999, repeat(md5(range::TEXT), 32) FROM range(130000)"
+        )
+        session.execute("OPTIMIZE TABLE t")
+        assert is_sorted(session)
+        assert rows(session, "SELECT count(*), count(DISTINCT id) FROM t") == [(130_000, 130_000)]

@@ -36,6 +36,7 @@ def test_a_word_is_a_name(ask: Asking, sql: str, row: tuple[object, ...] | None)
     "sql",
     [
         "SELECT c.relname FROM pg_class c SEMI JOIN pg_index i ON i.indrelid = c.oid ORDER BY left(c.relname, 2)",
+        "ALTER TABLE orders RESET SORTED BY",
         "SELECT relkind FROM pg_class GROUP BY relkind QUALIFY row_number() OVER () = 1",
         "SELECT list_transform([1], lambda x: x + 1) FROM pg_class WHERE relname GLOB 'ord*'",
         "SELECT TIMESTAMPTZ '2024-01-01 00:00:00+00' AT TIME ZONE 'UTC' FROM pg_class",

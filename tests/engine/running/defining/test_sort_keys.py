@@ -32,6 +32,7 @@ def test_the_key_follows_ddl(session, clauses):
         == '"c", "b", "id"'
     )
     assert key_after(session, "ALTER TABLE t DROP b", "ALTER TABLE t RENAME TO u", table="u") == '"c"'
+    assert key_after(session, "ALTER TABLE u ADD rowid INT", table="u") is None
 
 
 @pytest.mark.sql
