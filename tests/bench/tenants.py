@@ -102,7 +102,7 @@ def _run(open_connection, clauses, finishing, rows, tenants, clients, seconds):
             connection.execute(sql)
         answers = [connection.execute(sql, [one]).fetchall() for sql in QUERIES for one in (0, tenants - 1)]
     measure = partial(_measure, open_connection, tenants=tenants, clients=clients, seconds=seconds)
-    measure([])  # This warms the caches.
+    measure(SCENARIOS["beside writes"])  # This warms the caches and builds the key maps.
     return answers, {name: measure(others) for name, others in SCENARIOS.items()}
 
 
