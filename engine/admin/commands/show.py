@@ -81,8 +81,9 @@ def _command(word: str, table: str, help_text: str) -> Command:
 
 _SPELT = {"slow_queries": "SLOW QUERIES"}
 """Lists whose names SHOW takes in another form."""
-_UNSHOWN = frozenset({"databases", "cluster_settings", "definitions"})
-"""What SHOW calls otherwise: SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is short, and `.dump` prints definitions."""
+_UNSHOWN = frozenset({"databases", "cluster_settings", "definitions", "sort_keys"})
+"""What SHOW calls otherwise: SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is short, and `.dump` prints definitions.
+`SHOW sort_keys` keeps describing a user's table of that name."""
 COMMANDS = (
     *(_command(name, name, table.help) for name, table in TABLES.items() if name not in _UNSHOWN),
     *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in BY_NAMES.items()),
