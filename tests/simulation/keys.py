@@ -134,7 +134,7 @@ class Simulation:
         with self._store.key_maps.connect() as connection:
             rowids = [rowid for (rowid,) in connection.execute("SELECT rowid FROM t").fetchall()]
         first, last = sorted(self._random.choices(rowids or [0], k=2))
-        order = steps.Lowest(3, "ORDER BY #3 DESC, rowid") if last % 3 == 0 else None
+        order = steps.Lowest(3, "ORDER BY c2 DESC, rowid") if last % 3 == 0 else None
         self._trace(f"compaction begins to move rowids {first} to {last}")
         try:
             self.counts["moved rows"] += self._steps.move(
