@@ -24,6 +24,6 @@ def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyP
         return measure(*arguments)
 
     monkeypatch.setattr(statistics, "bytes", overtaken)
-    filling.refresh(empty.session.context.gateway, "")
+    filling.refresh(empty.session.context.gateway, "SELECT relpages FROM pg_class")
     assert empty("SELECT relname FROM pg_class WHERE relname IN ('old', 'new')") == [("new",)]
     assert renamed
