@@ -411,6 +411,11 @@ class Gateway:
                 self.transactions.show()
         return closing(duck.cursor(self.instance))
 
+    def estimating(self) -> closing[duck.Connection]:
+        """Return a connection for sizes and statistics. It lacks the rows that a checkpoint holds back."""
+        self.transactions.flush_unpinned()
+        return self.asking(about_rows=False)
+
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
         """What changes shards outside of any session."""

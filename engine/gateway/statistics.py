@@ -13,6 +13,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table, UniqueKey
@@ -21,6 +22,8 @@ from ..planner.statistics import Bounds, ShardBounds
 from ..shards.definitions import estimated_rows
 from ..shards.names import shard_table
 from ..storage import duck
+from ..storage.row_writes import RowFilter
+from ..transactions.failures import MemtablePinnedError
 from ..types import quote_identifier
 
 if TYPE_CHECKING:
@@ -69,7 +72,9 @@ class ShardStatistics:
     def _read_rows(self, as_of: tuple[int, int] | None) -> None:
         """as_of: None leaves out the rows in memtables, whose flush would take longer than the rest."""
         self._read_s = time.monotonic()
-        with self._lock, self._gateway.asking(about_rows=as_of is not None) as connection:
+        if as_of is not None:
+            self._gateway.transactions.flush_unpinned()
+        with self._lock, self._gateway.asking(about_rows=False) as connection:
             self._rows = estimated_rows(connection)
             self._rows_as_of = as_of
 
@@ -100,7 +105,7 @@ class ShardStatistics:
     def bounds(self, table: Table, columns: Sequence[str]) -> list[ShardBounds | None]:
         """The bounds of these columns (names in lower case) on each of the table's shards in order.
 
-        None for a shard that is being changed.
+        None for a shard that is being changed, or whose latest rows a checkpoint holds back.
         """
         versions = self._gateway.versions
         found: list[ShardBounds | None] = []
@@ -109,8 +114,10 @@ class ShardStatistics:
             changes = versions.changes(home)
             known = self._known_bounds(table, number, changes)
             if changes is not None and (known is None or any(name not in known.columns for name in columns)):
-                unknown[number] = changes
                 known = None
+                with suppress(MemtablePinnedError):
+                    self._gateway.transactions.show([home], [RowFilter(table.key, {})])
+                    unknown[number] = changes
             found.append(known)
         read = self._read_bounds(table, columns, list(unknown)) if unknown else {}
         for number, changes in unknown.items():
@@ -146,8 +153,7 @@ class ShardStatistics:
         parts = [
             f"(SELECT {number}, {asked} FROM {shard_table(table, number)} LIMIT 1)" for number in numbers
         ]
-        self._gateway.transactions.show([table.placements[number] for number in numbers])
-        with self._gateway.asking() as connection:
+        with self._gateway.asking(about_rows=False) as connection:
             rows = duck.rows(connection, " UNION ALL ".join(parts))
         # A shard without rows has no statistics: no value is there.
         nothing: dict[str, Bounds | None] = dict.fromkeys(columns, Bounds(None, None, nullable=False))
@@ -169,7 +175,7 @@ class ShardStatistics:
         lengths: dict[str, float] = {}
         if texts:
             asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
-            with self._gateway.asking() as connection:
+            with self._gateway.estimating() as connection:
                 found = duck.rows(connection, f"SELECT {asked} FROM {shard_table(table, number)} LIMIT 1")
             rows = max(1, self.rows(table, number))
             for name, known in zip(texts, found[0] if found else (), strict=False):

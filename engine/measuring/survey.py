@@ -170,7 +170,7 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
     The rows are counted: DuckDB's estimates still have those that a split has taken away.
     """
     try:
-        with gateway.asking() as connection:
+        with gateway.estimating() as connection:
             return [gateway.statistics.bytes_of(table, rows) for rows in row_counts(connection, table)]
     except Error:
         if gateway.catalog.tables.get(table.key) is table:

@@ -37,6 +37,9 @@ PLANNED = " /* planned */"
 BOUND = " /* bound */"
 """After PLANNED: the fragment was written from a bound plan, so it names no macro, view, file or system table."""
 
+OVER_VIEWS = " /* over views */"
+"""After HOLD and PLANNED: the fragments are bound and need no rowid, so the group need not wait for a checkpoint."""
+
 PLAIN_TYPES = " /* plain types */"
 """After BOUND: Arrow takes the types of the result as they are, so it need not be bound twice to check them."""
 

@@ -20,6 +20,7 @@ from uuid import UUID
 
 from ..catalog.model import Table, UniqueKey
 from ..sql.fingerprint import fingerprint, lately, literal_value
+from ..storage.row_writes import RowFilter
 from ..types import Parameters
 from .comparison import Comparison, Constant
 from .plan import Plan
@@ -75,6 +76,13 @@ class PlanCache:
 
     def shard(self, text: str, parameters: Parameters, catalog_version: int) -> int | None:
         """The shard of the database that has everything this statement needs; None if that is not known here."""
+        route = self.route(text, parameters, catalog_version)
+        return None if route is None else route[0]
+
+    def route(
+        self, text: str, parameters: Parameters, catalog_version: int
+    ) -> tuple[int, list[RowFilter]] | None:
+        """Return `shard`, with the rows that the statement may read there."""
         if not self._shapes or len(text) > LONGEST_TEXT:
             return None
         # A text with parameters comes again as it is; one with literals seldom does.
@@ -84,7 +92,12 @@ class PlanCache:
         shape = self._shapes.get(found[0])
         if shape is None or shape.catalog_version != catalog_version:
             return None
-        return shape.shard(parameters, found[1])
+        shard = shape.shard(parameters, found[1])
+        return (
+            None
+            if shard is None
+            else (shard, [one.filter.bind(parameters, found[1]) for one in shape.routers])
+        )
 
     def by_unique_key(
         self, text: str, parameters: Parameters, catalog_version: int
@@ -169,18 +182,31 @@ def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | No
     for router in shape.routers:
         comparisons: list[tuple[Comparison, str, str]] = []
         for comparison, column, kind in router.comparisons:
-            constants: list[Constant] = []
-            for constant in comparison.constants:
-                if constant.parameter is None and not isinstance(constant.literal, bool | None):
-                    places = [
-                        index
-                        for index, value in enumerate(values)
-                        if type(value) is type(constant.literal) and value == constant.literal
-                    ]
-                    if len(places) != 1:
-                        return None
-                    constant = replace(constant, slot=places[0])
-                constants.append(constant)
-            comparisons.append((replace(comparison, constants=tuple(constants)), column, kind))
-        routers.append(replace(router, comparisons=tuple(comparisons)))
+            if (placed := _placed(comparison, values)) is None:
+                return None
+            comparisons.append((placed, column, kind))
+        equalities = tuple(
+            (known, field) for one, field in router.filter.equalities if (known := _placed(one, values))
+        )
+        routers.append(
+            replace(
+                router, comparisons=tuple(comparisons), filter=replace(router.filter, equalities=equalities)
+            )
+        )
     return replace(shape, routers=tuple(routers))
+
+
+def _placed(comparison: Comparison, values: Sequence[Any]) -> Comparison | None:
+    constants: list[Constant] = []
+    for constant in comparison.constants:
+        if constant.parameter is None and not isinstance(constant.literal, bool | None):
+            places = [
+                index
+                for index, value in enumerate(values)
+                if type(value) is type(constant.literal) and value == constant.literal
+            ]
+            if len(places) != 1:
+                return None
+            constant = replace(constant, slot=places[0])
+        constants.append(constant)
+    return replace(comparison, constants=tuple(constants))

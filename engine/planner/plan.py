@@ -10,12 +10,16 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import field
 from enum import StrEnum
+from typing import TYPE_CHECKING
 
 from ..catalog.model import REFERENCE_SHARD, Table
 from ..lazy import dataclass
 from ..types import quote_identifier
 from .estimates import Estimate
 from .tier import Tier
+
+if TYPE_CHECKING:
+    from .table_filter import TableFilter
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +210,7 @@ class Plan:
     plan was chosen by it. is_bound: it was made of DuckDB's bound plan, and has the values of the parameters in it.
     hints: how the query could move less, for EXPLAIN. copies: fragments that each take the place of one distributed
     table, for merge SQL that reads it through its view. needs_statistics: DuckDB must know the distinct values of the
-    rows that move to order their joins, so they are stored in tables.
+    rows that move to order their joins, so they are stored in tables. filters: those of its table references.
     """
 
     tier: Tier
@@ -224,6 +228,7 @@ class Plan:
     hints: tuple[str, ...] = ()
     copies: tuple[Fragment, ...] = ()
     needs_statistics: bool = False
+    filters: tuple[TableFilter, ...] = ()
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:

@@ -107,7 +107,8 @@ def plan_query(
         return Planned(
             over_views(text, version, "the query is too deeply nested: DuckDB runs it unchanged"), text, None
         )
-    plan = replace(planned.plan, reads_more=bool(analysis.others))
+    filters = () if isinstance(analysis.root, exp.Describe) else tuple(one.filter for one in by_ref.values())
+    plan = replace(planned.plan, reads_more=bool(analysis.others), filters=filters)
     return replace(planned, plan=plan, routers=(*by_ref.values(), *planned.routers))
 
 

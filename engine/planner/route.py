@@ -17,6 +17,7 @@ from .analysis import Analysis, TableRef
 from .comparison import Comparison
 from .conditions import Conditions
 from .plan import TableRoute
+from .table_filter import TableFilter, table_filter
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +27,7 @@ class RefRouter:
     table: Table
     name: str
     comparisons: tuple[tuple[Comparison, str, str], ...]
+    filter: TableFilter
 
     def shards(self, parameters: Parameters, literals: Sequence[str] | None = None) -> tuple[int, ...]:
         """The table's shards for these values, ascending."""
@@ -69,7 +71,9 @@ def routers(analysis: Analysis, conditions: Conditions) -> dict[TableRef, RefRou
             for comparison in conditions.comparisons[ref]
             if comparison.column.lower() in key
         )
-        found[ref] = RefRouter(ref.table, ref.name, usable)
+        found[ref] = RefRouter(
+            ref.table, ref.name, usable, table_filter(ref.table, conditions.comparisons[ref])
+        )
     return found
 
 

@@ -15,6 +15,7 @@ from ..catalog.standby import takes_no_changes
 from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError
 from ..gateway.gateway import Gateway
 from ..groups.names import PREFIX
+from ..participants.markers import OVER_VIEWS
 from ..results.result import Result
 from ..services.access_control import EMBEDDED
 from ..sql.isolation import Isolation
@@ -74,9 +75,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
         case EndPrepared(name, commits):
             return _end_prepared(context, name, commits=commits)
         case HoldCommits(duration_ms):
-            return _hold_commits(
-                context, duration_ms / 1000, is_for_fragments=is_planned(context, statement.written)
-            )
+            return _hold_commits(context, duration_ms / 1000, statement.written)
         case HoldSnapshot(is_on):
             return _hold_snapshot(
                 context, is_on=is_on, is_for_fragments=is_planned(context, statement.written)
@@ -285,7 +284,7 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
     return transaction
 
 
-def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool) -> Result:
+def _hold_commits(context: Context, duration_s: float, sql: str) -> Result:
     """HOLD COMMITS: begin a transaction that sees the database as it stays until the hold ends.
 
     It tells which transactions are prepared: they may end at any time. When they are let go, it tells whether all
@@ -314,7 +313,10 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
         context.held_commits = holds.hold(duration_s)
     else:  # One that was too short stays so, for who lets it go.
         holds.renew(held, duration_s)
-    if context.client.node and transactions.shared.is_held_up():  # It may be holding other groups, too.
+    is_for_fragments = is_planned(context, sql)
+    is_over_views = is_for_fragments and OVER_VIEWS in sql
+    if context.client.node and not is_over_views and transactions.shared.is_held_up():
+        # It must not wait here, since it may be holding other groups, too.
         raise OperationalError(CHECKPOINTING, sqlstate="55006", retryable=True)
     names = (
         transactions.shared.prepared.names
@@ -323,7 +325,9 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
         Isolation.REPEATABLE_READ, read_only=transactions.default_read_only, waits=False
     )
     begun.left_out = frozenset()  # This is its moment, whatever groups there are.
-    if is_for_fragments:
+    if is_over_views:
+        transactions.snapshots.hold_for_views(begun)
+    elif is_for_fragments:
         transactions.snapshots.hold_for_gateway(begun)
     else:
         transactions.snapshots.start_statement()

@@ -10,13 +10,13 @@ constraint relates two rows, so that `add_logged` can merge many such statements
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from decimal import Decimal
 from functools import lru_cache
 from itertools import chain, groupby
 from typing import Any
 
-from ..lazy import regex
+from ..lazy import dataclass, regex
 
 Field = tuple[str, str]
 """The quoted name and the type of a column."""
@@ -27,6 +27,18 @@ _SOURCE = '"duckraft keys"'
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
 _NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
+
+
+@dataclass(frozen=True, slots=True)
+class RowFilter:
+    """The rows of a table that a query may read: those that have one of the values in each of these columns."""
+
+    table: tuple[str, str]
+    values: Mapping[Field, Set[Any]]
+
+
+Filters = Sequence[RowFilter] | None
+"""All rows that a query may read; None for any."""
 
 
 class RowWrites:
@@ -82,18 +94,30 @@ class RowWrites:
 
     def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
         """As few statements as possible that have the same effect, with their parameters."""
+        for fields, rows in self._changes().items():
+            if len(rows) == 1:  # DuckDB plans no join for it.
+                yield _by_key(table, self.key, fields), _bindable(rows[0])
+            else:
+                yield _by_keys(table, self.key, fields), _columns(rows)
+        yield from self.inserts(table)
+
+    def inserts(self, table: str) -> Iterator[tuple[str, list[Any]]]:
+        """Yield the statements that add the new rows to a table, with their parameters."""
+        for fields, rows in self._inserts():
+            yield batch_insert(table, fields, rows)
+
+    def changes(self) -> Iterator[tuple[tuple[Field, ...], str, list[Any]]]:
+        """Yield each set of updated columns, with a query for their values and keys. Deleted rows have no columns."""
+        for fields, rows in self._changes().items():
+            yield fields, _unnested(fields + self.key), _columns(rows)
+
+    def _changes(self) -> dict[tuple[Field, ...], list[Sequence[Any]]]:
         changes: dict[tuple[Field, ...], list[Sequence[Any]]] = (
             {(): [*self._deleted]} if self._deleted else {}
         )
         for key, values in self._updated.items():
             changes.setdefault(tuple(values), []).append((*values.values(), *key))
-        for fields, rows in changes.items():
-            if len(rows) == 1:  # DuckDB plans no join for it.
-                yield _by_key(table, self.key, fields), _bindable(rows[0])
-            else:
-                yield _by_keys(table, self.key, fields), _columns(rows)
-        for fields, rows in self._inserts():
-            yield batch_insert(table, fields, rows)
+        return changes
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
         for fields, rows in groupby(self._inserted.values(), key=tuple):

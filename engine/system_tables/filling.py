@@ -60,7 +60,10 @@ def fill_list(gateway: Gateway, name: str) -> None:
 def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> None:
     remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
     fetched = _listed(gateway, remote)
-    with gateway.system_lock, gateway.asking(about_rows=asks_shards) as connection:
+    with (
+        gateway.system_lock,
+        gateway.estimating() if asks_shards else gateway.asking(about_rows=False) as connection,
+    ):
         of_shards = shards.contents(gateway, connection) if asks_shards else ()
         listed = _listed(gateway, (name for name in names if name not in remote))
         _fill(connection, (*of_shards, *listed, *fetched))

@@ -1,4 +1,4 @@
-"""The errors of a WAL that cannot be written."""
+"""The errors of a WAL or a shard that cannot be written."""
 
 from __future__ import annotations
 
@@ -15,3 +15,7 @@ def outcome_unknown(error: Error) -> Error:
         hint="Reopen the database, then check whether the write was committed.",
         outcome_known=False,
     )
+
+
+class MemtablePinnedError(Exception):
+    """A reader that does not wait needs writes that a checkpoint or a compaction step keeps out of DuckDB."""

@@ -2,8 +2,8 @@
 
 DuckDB commits a thousand rows in the time of five single ones, so write sets are merged here and flushed together.
 Promises: a lookup gives the latest committed row. After `flush`, DuckDB has all that was committed before the call. A
-flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush. A flush
-waits for a checkpoint of the shard, during which DuckDB takes no writes.
+flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush. A checkpoint
+or a compaction step *pins* the memtable, since DuckDB takes no writes meanwhile. A flush then waits, but holds no lock.
 Leaves to others: that DuckDB will take the writes (`running/dml/point`), locks, and flushing before any other access.
 """
 
@@ -15,11 +15,12 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..errors import Error, OperationalError
+from ..errors import Error, OperationalError, invariant
 from ..storage import duck, interruption, shard
 from ..storage.memory_budget import MemoryBudget
-from ..storage.row_writes import Key
+from ..storage.row_writes import Filters, Key
 from ..types import Parameters, Row
+from .failures import MemtablePinnedError
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
@@ -82,6 +83,13 @@ class Memtable:
         self.was_wanted |= is_held_up
         return is_held_up
 
+    def affects(self, filters: Filters) -> bool:
+        """Return whether a query may need writes that DuckDB does not have."""
+        with self._lock:
+            return self._active.affects(filters) or (
+                self._frozen is not None and self._frozen[0].affects(filters)
+            )
+
     @contextmanager
     def pinned(self) -> Iterator[None]:
         """During a checkpoint, which found it empty: what is added stays out of DuckDB."""
@@ -123,15 +131,23 @@ class Memtable:
     def flush_if_due(self) -> None:
         """Flush if there is enough and nobody else does. Whoever needs the rows in DuckDB learns of a failure."""
         if self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set():
-            with suppress(Error):
-                self.flush()
+            with suppress(Error, MemtablePinnedError):
+                self.flush(waits=False)
 
-    def flush(self) -> None:
-        """Bring all writes into DuckDB, after any `frozen` block. Raises OperationalError if it does not take them."""
+    def flush(self, *, waits: bool = True) -> None:
+        """Bring all writes into DuckDB, after any `frozen` block.
+
+        Raises OperationalError if DuckDB does not take them, and MemtablePinnedError in place of a wait for a pin.
+        """
         with self._lock:
             wanted = None if self._active.is_empty else self._active
             if wanted is None and self._frozen is None and not self._flushing.locked():
                 return
+            is_pinned = wanted is not None and not self._unpinned.is_set()
+        if is_pinned:  # A pin that begins later has flushed these writes first.
+            if not waits:
+                raise MemtablePinnedError
+            self.wait_for_pin()
         with self._flushing:
             self.write_frozen()
             if self._active is wanted:
@@ -139,31 +155,41 @@ class Memtable:
                 self.write_frozen()
 
     @contextmanager
-    def frozen(self) -> Iterator[None]:
-        """Set the present writes aside for `write_frozen`. Later ones stay out of DuckDB until the block ends."""
+    def frozen(self, filters: Filters = None) -> Iterator[WriteSet | None]:
+        """Set the writes aside for `write_frozen`, if a query needs them. No others reach DuckDB until the block ends.
+
+        If they are pinned, this yields a copy instead. The caller keeps commits away until the block has begun.
+        """
         with self._flushing:
             self.write_frozen()
-            self._freeze()
-            yield
+            copy = None
+            if self.affects(filters):
+                if self._unpinned.is_set():
+                    self._freeze()
+                else:
+                    copy = self._active.copy(filters)
+            yield copy
 
     def write_frozen(self) -> None:
         """Bring the writes that were set aside into DuckDB, unless another thread has. Raises as `flush`."""
         with self._writing:
             if self._frozen is not None:
-                if self.is_held_up():
-                    self._unpinned.wait()
                 self._write(*self._frozen)
 
-    def wait(self) -> None:
-        """Return when a flush that is running has ended, and a checkpoint that would hold up the next."""
+    def wait_for_pin(self) -> None:
+        """Return when the pin has ended that holds writes back, if there is one."""
         if self.is_held_up():
             self._unpinned.wait()
+
+    def wait_for_flush(self) -> None:
+        """Return when the flush that is running has ended."""
         with self._flushing:
             pass
 
     def _freeze(self) -> None:
         with self._lock:
             if not self._active.is_empty:
+                invariant(self._unpinned.is_set(), "a pinned memtable is not flushed")
                 self._was_tried = False
                 self._frozen, self._active = (self._active, self._sequence), WriteSet()
 

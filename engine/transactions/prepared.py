@@ -424,7 +424,7 @@ def head_rows(head: Head) -> WriteSet:
     """What stores a head on its home, with the operations that it includes."""
     writes = WriteSet()
     for part, (number, body) in enumerate([(head.home, _encode(head)), *head.known]):
-        writes.put(_LAYOUT, (head.transaction, part), (head.transaction, part, number, body), None)
+        writes.put(_LAYOUT, (head.transaction, part), None, (head.transaction, part, number, body), None)
     return writes
 
 
@@ -435,7 +435,7 @@ def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, Wri
         found[number].extend(writes)
         found[number].captured += writes.captured
     for part in range(head.parts + 1):
-        found[head.home].put(_LAYOUT, (head.transaction, part), None, None)
+        found[head.home].put(_LAYOUT, (head.transaction, part), None, None, None)
     return found
 
 

@@ -25,6 +25,7 @@ from ..threads import meanwhile
 from .commit import CommitPipeline
 from .commit_holds import CommitHolds
 from .expression_indexes import ExpressionIndex, check_new_rows
+from .failures import MemtablePinnedError
 from .gate import CommitGate
 from .ids import TransactionIds
 from .locks import Mode, Resource, rows_on
@@ -39,9 +40,11 @@ from .waiting import IfTaken, Locks
 from .watches import Watches
 
 if TYPE_CHECKING:
+    from ..storage.row_writes import Filters
     from .commit_log import ClusterLog, Wal
     from .local_wal import LocalWal
     from .store import ShardStore
+    from .write_set import WriteSet
     from .writer import ShardWriter
 
 CHECKPOINT_WAIT_S = 5.0
@@ -173,14 +176,24 @@ class Transactions:
         self.stores[number] = store
         return store
 
-    def show(self, numbers: Collection[int] | None = None) -> None:
+    def show(self, numbers: Collection[int] | None = None, filters: Filters = None) -> None:
         """Have DuckDB show all that is committed on these shards, or for None on all. Raises errors.Error.
 
         Whoever reads shards does this first; a snapshot, and a session's connection to a shard, do it themselves.
+        With filters, it flushes only if they need it, and raises MemtablePinnedError instead of waiting for a pin.
         """
         self.supervisor.check()
         for number in list(self.stores) if numbers is None else numbers:
-            self.stores[number].memtable.flush()
+            memtable = self.stores[number].memtable
+            if filters is None or memtable.affects(filters):
+                memtable.flush(waits=filters is None)
+
+    def flush_unpinned(self) -> None:
+        """Flush what needs no wait for a checkpoint, which is enough for sizes and estimates. This never raises."""
+        for store in list(self.stores.values()):
+            with suppress(Error, MemtablePinnedError):
+                self.supervisor.check()
+                store.memtable.flush(waits=False)
 
     def is_held_up(self, numbers: Collection[int] | None = None) -> bool:
         """Whether `show` would wait for a checkpoint. Every snapshot asks."""
@@ -191,30 +204,37 @@ class Transactions:
         )
 
     @contextmanager
-    def frozen(self, numbers: Collection[int]) -> Iterator[int]:
+    def frozen(
+        self, numbers: Collection[int], filters: Filters = None, *, waits: bool = True
+    ) -> Iterator[tuple[int, dict[int, WriteSet]]]:
         """As `gate.snapshot`, for a block that only begins DuckDB transactions: point writes commit meanwhile.
 
-        They stay in the memtables, so nobody waits for the flush but commits in DuckDB, which flush first.
+        They stay in the memtables, so nobody waits for the flush but commits in DuckDB, which flush first. Unless it
+        waits for pinned memtables, this also yields their writes by shard, which DuckDB's snapshot lacks.
         """
         shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
-        memtables = [self.stores[number].memtable for number in shards]
+        memtables = {number: self.stores[number].memtable for number in shards}
         with ExitStack() as frozen, ExitStack() as gate:
             while True:
-                for memtable in memtables:
-                    memtable.wait()  # Else all commits would wait for another's flush.
+                for memtable in memtables.values():
+                    if waits:
+                        memtable.wait_for_pin()
+                    memtable.wait_for_flush()  # Otherwise all commits would wait for it.
                 last = gate.enter_context(self.gate.snapshot(()))
-                if not self.is_held_up(shards):
+                if not (waits and self.is_held_up(shards)):
                     break
                 gate.close()
-            if filled := [memtable for memtable in memtables if not memtable.is_empty]:
-                for memtable in memtables:
-                    frozen.enter_context(memtable.frozen())
+            unflushed = {}
+            if needed := [memtable for memtable in memtables.values() if memtable.affects(filters)]:
+                for number, memtable in memtables.items():
+                    if (writes := frozen.enter_context(memtable.frozen(filters))) is not None:
+                        unflushed[number] = writes
                 gate.close()
-                for memtable in filled[1:]:  # What fails in these threads is tried again below.
+                for memtable in needed[1:]:  # What fails in these threads is tried again below.
                     meanwhile(memtable.write_frozen, "duckraft-flush")
-                for memtable in filled:
+                for memtable in needed:
                     memtable.write_frozen()
-            yield last
+            yield last, unflushed
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:
         """Finish what a crash interrupted, before anybody reads or writes. Raises errors.Error.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from itertools import groupby
+from operator import itemgetter
 from sys import getsizeof
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +12,7 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
 from ..storage.operations import Operation
-from ..storage.row_writes import Field, Key, RowWrites
+from ..storage.row_writes import Field, Filters, Key, RowFilter, RowWrites
 from ..storage.rows import CHUNK_BYTES, arrow_rows, coalesced
 from ..types import Row
 
@@ -59,13 +60,22 @@ class RowLayout:
 class TableWrites:
     """writes: for DuckDB and the WAL. rows: the result by key, for lookups; None for a deleted row.
 
-    values: the texts of those that inserted rows give to global keys.
+    values: the texts of those that inserted rows give to global keys. images: the rows before and after each write.
     """
 
     layout: RowLayout
     writes: RowWrites
     rows: dict[Key, Row | None]
     values: set[tuple[str, ...]]
+    images: list[Row]
+
+    def affects(self, read: RowFilter) -> bool:
+        """Return whether a row that passes a filter may have been written."""
+        fields = self.layout.fields
+        return read.table == self.layout.table and not any(
+            field in fields and values.isdisjoint(map(itemgetter(fields.index(field)), self.images))
+            for field, values in read.values.items()
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +125,28 @@ class WriteSet:
         """Whether it has no writes."""
         return not (self.tables or self.batches)
 
+    @property
+    def table_keys(self) -> set[TableKey]:
+        """The tables that it writes."""
+        return {*self.batches, *(table.layout.table for table in self.tables.values())}
+
+    def affects(self, filters: Filters) -> bool:
+        """Return whether these writes may change the result of a query."""
+        if filters is None:
+            return not self.is_empty
+        return any(
+            read.table in self.batches or any(table.affects(read) for table in self.tables.values())
+            for read in filters
+        )
+
+    def copy(self, filters: Filters) -> WriteSet:
+        """Return a copy of the writes to the tables that a query reads."""
+        wanted, copy = self.table_keys if filters is None else {read.table for read in filters}, WriteSet()
+        copy.extend(self)
+        copy.tables = {name: one for name, one in copy.tables.items() if one.layout.table in wanted}
+        copy.batches = {key: one for key, one in copy.batches.items() if key in wanted}
+        return copy
+
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """The row as these writes leave it; UNKNOWN if they do not touch it, INEXACT if a batch may have it."""
         if layout.table in self.batches and self.batches[layout.table].may_have(layout, key):
@@ -122,9 +154,12 @@ class WriteSet:
         table = self.tables.get(layout.name)
         return UNKNOWN if table is None else table.rows.get(key, UNKNOWN)
 
-    def put(self, layout: RowLayout, key: Key, row: Row | None, changed: Iterable[int] | None) -> None:
-        """Write a row; for None, delete it. changed: the positions that an update sets; None for an insert."""
+    def put(
+        self, layout: RowLayout, key: Key, old: Row | None, row: Row | None, changed: Iterable[int] | None
+    ) -> None:
+        """Write a row in place of `old`, or for None delete it. changed: the positions that an update sets."""
         table = self._table(layout)
+        table.images += filter(None, (old, row))
         if row is None:
             table.writes.delete(key)
         elif changed is None:
@@ -135,7 +170,7 @@ class WriteSet:
             table.writes.update(key, {layout.fields[at]: row[at] for at in changed})
         if key:
             table.rows[key] = row
-        self.size_bytes += 2 * ENTRY_BYTES + size_of(row or key)
+        self.size_bytes += 2 * ENTRY_BYTES + size_of(row or old or key)
 
     def append(self, table: TableKey, batches: Batches) -> None:
         """Insert rows whose keys are known to be free."""
@@ -164,6 +199,7 @@ class WriteSet:
             table.writes.extend(more.writes)
             table.rows.update(more.rows)
             table.values |= more.values
+            table.images += more.images
         for name, batches in later.batches.items():
             self._append(name, batches)
         self.size_bytes += later.size_bytes
@@ -188,7 +224,7 @@ class WriteSet:
     def _table(self, layout: RowLayout) -> TableWrites:
         table = self.tables.get(layout.name)
         if table is None:
-            table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {}, set())
+            table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {}, set(), [])
         elif table.layout is not layout:
             invariant(
                 table.layout.fields == layout.fields, "writes are flushed before their table is altered"

@@ -6,6 +6,7 @@ the call may fail.
 What must hold (anything else raises Violation):
 - a lookup gives a row that was the latest at some time while it ran;
 - after a flush, DuckDB has each row as it was at some time since the flush began;
+- a filtered scan has the rows of its moment, whether it skips the flush or overlays a pinned memtable;
 - replaying the WAL records, merged or one by one, gives the same rows;
 - the cache stays within its limit.
 """
@@ -22,8 +23,11 @@ from unittest.mock import patch
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.gateway.connections.memtable_overlay import overlay_memtables
 from duckraft.engine.running.dml.point.tables import describe
+from duckraft.engine.shards.looking import look
 from duckraft.engine.storage import duck, operations, shard
+from duckraft.engine.storage.row_writes import RowFilter, RowWrites
 from duckraft.engine.transactions.row_cache import RowCache
 from duckraft.engine.transactions.write_set import UNKNOWN, WriteSet
 
@@ -41,6 +45,8 @@ class Bug(Enum):
     FLUSH_LEAVES_CACHE = auto()
     BULK_WRITE_LEAVES_CACHE = auto()
     RETRY_WRITES_TWICE = auto()
+    FILTER_IGNORES_OLD_ROWS = auto()
+    OVERLAY_KEEPS_CHANGED_ROWS = auto()
 
 
 class Simulation:
@@ -57,6 +63,7 @@ class Simulation:
         with Database.open(shards=1, threads=1) as database, database.gateway.asking() as self._shard:
             database.session().execute("CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT)")
             self._layout = describe(database.gateway, database.catalog.table("main", "t")).layout
+            self._gateway = database.gateway
             self._memtable = database.gateway.transactions.stores[0].memtable
             self._first = database.gateway.transactions.stores[0].applied
             self._cache = self._memtable.cache
@@ -77,7 +84,12 @@ class Simulation:
                 self._expect(self._stored() == self._states[-1], "replay gave other rows")
 
     def _planted(self):
+        put = WriteSet.put
         return {
+            Bug.FILTER_IGNORES_OLD_ROWS: patch.object(
+                WriteSet, "put", lambda writes, layout, key, _, *rest: put(writes, layout, key, None, *rest)
+            ),
+            Bug.OVERLAY_KEEPS_CHANGED_ROWS: patch.object(RowWrites, "changes", return_value=()),
             Bug.FILL_IGNORES_CHANGES: patch.object(
                 RowCache, "_generation", property(lambda _: 0, lambda *_: None), create=True
             ),
@@ -107,7 +119,13 @@ class Simulation:
     def _act(self):
         actions = [self._lookup] * 8 + [self._commit] * 6
         if not self._is_flushing:  # These would wait.
-            actions += [self._flush] * 2 + [self._snapshot, self._bulk_write, self._new_catalog_version]
+            actions += [self._flush] * 2 + [
+                self._snapshot,
+                self._scan,
+                self._pinned_scan,
+                self._bulk_write,
+                self._new_catalog_version,
+            ]
         action = self._pick.choice(actions)
         self.counts[name := action.__name__[1:].replace("_", " ")] += 1
         if self._trace is not None:
@@ -132,7 +150,7 @@ class Simulation:
             old, at = rows.pop(key, None), self._pick.randrange(3)
             if old is None or at:
                 rows[key] = (key, value, value) if old is None else (*old[:at], value, *old[at + 1 :])
-            writes.put(self._layout, (key,), rows.get(key), None if old is None else [at])
+            writes.put(self._layout, (key,), old, rows.get(key), None if old is None else [at])
         self._wal += writes.operations()
         self._memtable.add(writes, self._first + value)
         self._states.append(rows)
@@ -156,6 +174,38 @@ class Simulation:
                 self._expect(self._stored() == moment, "a snapshot has other rows than those of its moment")
         finally:
             self._is_flushing = False
+
+    def _scan(self, pin=None):
+        """Reads the rows that have a recent value in one column. pin: ends once the snapshot has begun."""
+        at, recent = self._pick.randrange(3), [row for rows in self._states[-4:] for row in rows.values()]
+        field, value = self._layout.fields[at], self._pick.choice(recent or [(0, 0, 0)])[at]
+        self._is_flushing = True
+        try:
+            with self._gateway.asking(about_rows=False) as reader:
+                with self._memtable.frozen([RowFilter(self._layout.table, {field: {value}})]) as unflushed:
+                    expected = sorted(row for row in self._states[-1].values() if row[at] == value)
+                    self._others()
+                    self._memtable.write_frozen()
+                    look(reader.execute("BEGIN"), [0])
+                if pin is not None:
+                    pin.close()
+                self._is_flushing = False
+                if unflushed is not None:
+                    self.counts["overlay"] += 1
+                    overlay_memtables(reader, self._gateway.catalog, [0], {0: unflushed})
+                found = sorted(reader.execute(f"FROM t WHERE {field[0]} = {value}").fetchall())
+        finally:
+            self._is_flushing = False
+        self._expect(found == expected, f"a scan gave {found}, not {expected}")
+
+    def _pinned_scan(self):
+        self._flush()
+        if self._memtable.is_empty:  # A checkpoint's mutex keeps commits away until the pin.
+            with ExitStack() as pin:
+                pin.enter_context(self._memtable.pinned())
+                for _ in range(3):
+                    self._commit()
+                self._scan(pin)
 
     def _bulk_write(self):
         """As `ShardStore.apply`. Its locks keep commits away, so it gives up if one came during its flush."""

@@ -19,8 +19,9 @@ def test_readers_see_what_is_acknowledged_whatever_comes_between() -> None:
         simulation.run()
         counts += simulation.counts
     # A simulation in which nothing goes wrong, or nothing is ever committed, would show nothing.
-    wanted = ("commit", "lookup", "flush", "bulk write", "failed call")
+    wanted = ("commit", "lookup", "flush", "bulk write", "failed call", "scan")
     assert min(counts[what] for what in wanted) > 20
+    assert counts["overlay"]
 
 
 @pytest.mark.parametrize("bug", Bug)

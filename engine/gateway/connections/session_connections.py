@@ -26,6 +26,7 @@ from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
     from ...participants.interface import Remote
+    from ...storage.row_writes import Filters
     from .handed_rows import HandedRows
 
 PROFILING = "duckraft_profiling"
@@ -137,9 +138,9 @@ class SessionConnections:
             duck.execute(self.gateway, "RESET enable_profiling")
             self._profiled = None
 
-    def shard(self, number: int) -> duck.Connection:
-        """The session's connection to shard `number`, which shows all that is committed there by now."""
-        self.transactions.shared.show([number])
+    def shard(self, number: int, filters: Filters = None) -> duck.Connection:
+        """Return the session's connection to a shard, which shows what is committed, as `Transactions.show` does."""
+        self.transactions.shared.show([number], filters)
         connection = self._shards.get(number)
         if connection is None:
             connection = duck.cursor(self.instance)

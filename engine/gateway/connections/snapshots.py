@@ -23,12 +23,14 @@ from ...errors import Error, SerializationError, invariant
 from ...shards.looking import look
 from ...sql.isolation import Isolation
 from ...storage import duck
+from ...transactions.failures import MemtablePinnedError
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
 
 if TYPE_CHECKING:
+    from ...storage.row_writes import Filters
     from .session_connections import SessionConnections
 
 
@@ -58,6 +60,8 @@ class SessionSnapshots:
         self.layout = 0
         """The number of the layout in force when the snapshots were taken that are held."""
         self._commits_seen = -1
+        self.is_overlaid = False
+        """Whether the snapshot lacks committed writes that only the gateway's views show (`memtable_overlay.py`)."""
 
     @property
     def _explicit(self) -> Transaction | None:
@@ -81,6 +85,15 @@ class SessionSnapshots:
     def hold_for_gateway(self, transaction: Transaction) -> None:
         """Take the snapshot of a transaction that will read at the gateway alone, which is a fraction of the work."""
         self._hold(transaction, is_gateway_only=True)
+
+    def hold_for_views(self, transaction: Transaction) -> None:
+        """Take the snapshot of a transaction that will only query the gateway's views. It waits for no checkpoint."""
+        self.layout, transaction.redefined = self._shared.layout(), set()
+        with self._overlaying(list(self._shared.stores), None) as commits:
+            transaction.unseen |= self._shared.closed_tables()
+            transaction.snapshot = commits
+            self._shared.snapshots.hold(commits)
+        self._held, self._reading = [self._connections.gateway], None
 
     def hold_now(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
         """Have the queries that follow see what is committed now, and the transaction's own. Raises errors.Error.
@@ -163,8 +176,16 @@ class SessionSnapshots:
         """Whether the connection to the gateway is in a DuckDB transaction: no other one sees what is made on it."""
         return self.is_held or self._reading is self._connections.gateway
 
-    def on_shard(self, number: int) -> duck.Connection:
-        """The connection on which a query that needs only this shard sees what the transaction may see."""
+    @property
+    def may_overlay(self) -> bool:
+        """Whether the next query reads only committed rows, on a snapshot of its own."""
+        current = self._current()
+        return self._reading is None and (
+            current is None or not (current.implicit or current.writers or self._stands_still(current))
+        )
+
+    def on_shard(self, number: int, filters: Filters = None) -> duck.Connection:
+        """Return the connection for a query that needs only this shard. filters: as in `Transactions.show`."""
         self._admit((number,))
         self.start_statement((number,))
         transaction = self._explicit
@@ -173,7 +194,7 @@ class SessionSnapshots:
             or (transaction is not None and number in transaction.writers),
             "a snapshot of the gateway is read at the gateway",
         )
-        return self._connections.shard(number)
+        return self._connections.shard(number, () if self._held else filters)
 
     def read_together(
         self,
@@ -182,12 +203,13 @@ class SessionSnapshots:
         connection: duck.Connection | None = None,
         *,
         give_up: Callable[[], None] = lambda: None,
+        filters: Filters = None,
     ) -> None:
         """Run a statement that reads several shards, so that it sees them as of one moment. Raises errors.Error.
 
         run: may be called twice. It leaves rows on the connection, whose snapshot then ends with `end_reading`.
         connection: on which it runs; None for the one to the gateway. give_up: called when the rows that `run` has
-        left are not wanted after all.
+        left are not wanted after all. filters: as in `Transactions.show`.
         """
         gate = self._shared.gate
         transaction = self._explicit
@@ -203,7 +225,7 @@ class SessionSnapshots:
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not writers:
             # Nobody has committed for a while: it costs less to look again if somebody does than to take a snapshot.
-            self._shared.show(numbers)
+            self._shared.show(numbers, filters)
             run()
             if gate.commits == before:
                 return
@@ -213,7 +235,12 @@ class SessionSnapshots:
                 self.refresh(transaction, numbers)
             else:
                 reader = connection or self._connections.gateway
-                with self._shared.frozen(numbers) as self._commits_seen:
+                with self._shared.frozen(numbers, filters, waits=filters is None) as (
+                    self._commits_seen,
+                    unflushed,
+                ):
+                    if unflushed:
+                        raise MemtablePinnedError
                     self._begin_reading(reader, numbers)
             run()
         except BaseException:
@@ -231,6 +258,30 @@ class SessionSnapshots:
         reader = self._connections.gateway
         with self._shared.frozen(numbers):
             self._begin_reading(reader, numbers)
+
+    def begin_overlaid(self, numbers: Collection[int], filters: Filters) -> None:
+        """As `begin_together`, for a query of the gateway's views, without waiting for a checkpoint."""
+        with self._overlaying(numbers, filters):
+            pass
+
+    @contextmanager
+    def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
+        """Run the block at the moment of the snapshot, and yield the number of its last commit."""
+        self._admit(numbers)
+        reader = self._connections.gateway
+        with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):
+            self._begin_reading(reader, numbers)
+            catalog = self._shared.catalog()
+            yield commits
+        if unflushed and catalog is not None:
+            from .memtable_overlay import overlay_memtables  # Late: few queries meet a checkpoint.
+
+            self.is_overlaid = True
+            try:
+                overlay_memtables(reader, catalog, numbers, unflushed)
+            except BaseException:
+                self.end_reading()
+                raise
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""
@@ -326,7 +377,7 @@ class SessionSnapshots:
             return
         connection, self._reading = self._reading, None
         try:
-            duck.clean_up(connection, "COMMIT")
+            duck.clean_up(connection, self._ending("COMMIT"))
         except Error:
             with suppress(Error):  # A statement that failed has ended it; DuckDB only wants to hear of it.
                 duck.clean_up(connection, "ROLLBACK")
@@ -336,7 +387,7 @@ class SessionSnapshots:
     def leave(self, connection: duck.Connection) -> None:
         """A connection was given away, with its snapshot."""
         if self._reading is connection:
-            self._reading = None
+            self._reading, self.is_overlaid = None, False
 
     def disown(self, connection: duck.Connection) -> None:
         """A writer's connection has left the session: ending the snapshots must not commit its transaction."""
@@ -395,7 +446,12 @@ class SessionSnapshots:
         self.end_reading()
         for connection in held:
             with suppress(Error):  # A writer's has ended with its commit.
-                duck.clean_up(connection, verb)
+                duck.clean_up(connection, self._ending(verb))
+
+    def _ending(self, verb: str) -> str:
+        """Return the statement that ends the snapshot. An overlay must not outlive it."""
+        was_overlaid, self.is_overlaid = self.is_overlaid, False
+        return "ROLLBACK" if was_overlaid else verb
 
     def _begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         self.end_reading()

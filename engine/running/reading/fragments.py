@@ -75,7 +75,10 @@ def run_fragment(context: Context, sql: str) -> Result | None:
     if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context, sql):
         return None
     connection = context.connections.gateway
-    text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
+    if context.connections.snapshots.is_overlaid:
+        text = sql
+    else:
+        text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
     if sql.startswith(MOVED_ROWS):
         # It goes with the snapshot. Tracking a temporary table would take four listings of the catalog.
         ((count,),) = duck.rows(connection, text)

@@ -20,8 +20,10 @@ from ...sql.isolation import Isolation
 from ...sql.statement import Statement
 from ...storage import duck
 from ...storage.returning import Texts
+from ...storage.row_writes import Filters, RowFilter
 from ...storage.settings import without_time
 from ...system_tables.filling import fill_system_tables
+from ...transactions.failures import MemtablePinnedError
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
@@ -155,9 +157,7 @@ def _note(context: Context, plan: Plan, sql: str) -> None:
 def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, int]]:
     """(table, shard of the database) for all that a plan may read, by way of views and macros, too."""
     routes = [(route.table, route.shards) for route in plan.routes]
-    is_over_views = plan.tier is Tier.GATHER and not routes
-    may_call = plan.tier is not Tier.ROUTE and (context.has_own_state or context.gateway.calls_macro(sql))
-    if is_over_views or plan.reads_more or may_call:
+    if _reads_beyond_routes(context, plan, sql):
         catalog = context.gateway.catalog
         tables = catalog.ready_tables()
         routes = [
@@ -169,6 +169,21 @@ def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, in
         for table, shards in routes
         for shard in shards
     ]
+
+
+def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
+    is_over_views = plan.tier is Tier.GATHER and not plan.routes
+    may_call = plan.tier is not Tier.ROUTE and (context.has_own_state or context.gateway.calls_macro(sql))
+    return is_over_views or plan.reads_more or may_call
+
+
+def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
+    """Return the rows that a plan may read, or None if it has to flush all writes and wait for that."""
+    if not context.connections.snapshots.may_overlay:
+        return None
+    if _reads_beyond_routes(context, plan, sql):
+        return [RowFilter(key, {}) for key in {table.key for table, _ in _tables_read(context, plan, sql)}]
+    return [one.bind(parameters) for one in plan.filters]
 
 
 def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:
@@ -242,18 +257,19 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
     """Run a statement of a shape that is known to need one shard only; None if it is not known."""
     if is_planned(context, sql):
         return None
-    shard = known_shard(context, sql, parameters)
+    route = _known_route(context, sql, parameters)
     transaction = context.connections.transactions.explicit
-    if shard is not None and transaction is not None:
+    if route is not None and transaction is not None:
         if not _may_route(transaction):
             return None
         lock_queried(context, sql)  # The table may change until it is locked.
-        shard = known_shard(context, sql, parameters)
-    return (
-        _run_by_unique_key(context, sql, parameters)
-        if shard is None
-        else _run_on(context, shard, sql, parameters)
-    )
+        route = _known_route(context, sql, parameters)
+    try:
+        if route is None:
+            return _run_by_unique_key(context, sql, parameters)
+        return _run_on(context, *route, sql, parameters)
+    except MemtablePinnedError:
+        return None
 
 
 def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
@@ -279,23 +295,25 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
     located = locate(context.gateway, *named)
     if located is None or len(located.shards) > 1:
         return None
-    result = _run_on(context, named[0].placements[min(located.shards, default=0)], sql, parameters)
+    shard = named[0].placements[min(located.shards, default=0)]
+    result = _run_on(context, shard, [RowFilter(named[0].key, {})], sql, parameters)
     if located.still_holds():
         return result
     result.close()
     return None
 
 
-def _run_on(context: Context, shard: int, sql: str, parameters: Parameters) -> Result:
+def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters) -> Result:
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
-    start = partial(_start_on, context, shard, parameters)
+    start = partial(_start_on, context, shard, filters, parameters)
     narrowed = run_narrowed(context, sql, parameters, shard, start)
     return start(sql) if narrowed is None else narrowed
 
 
-def _start_on(context: Context, shard: int, parameters: Parameters, sql: str) -> Result:
-    connection = context.connections.snapshots.on_shard(shard)
+def _start_on(context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str) -> Result:
+    snapshots = context.connections.snapshots
+    connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
     wants = context.wants_arrow if isinstance(context.wants_arrow, Always | Texts) else None
     opening = Opening(connection, sql, parameters, parsed, wants)
@@ -315,10 +333,15 @@ def _may_route(transaction: Transaction) -> bool:
 
 def known_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
     """The shard to which a statement of this shape goes, if that is known."""
+    route = _known_route(context, sql, parameters)
+    return None if route is None else route[0]
+
+
+def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
     catalog = context.gateway.catalog
     if not catalog.tables or not context.plans_are_shared:
         return None
-    return context.plans.shard(sql, parameters, catalog.version)
+    return context.plans.route(sql, parameters, catalog.version)
 
 
 def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
@@ -418,12 +441,13 @@ def stream(context: Context, connection: duck.Connection, sql: str, parameters: 
 def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
     if plan.tier is Tier.LOCAL and not _tables_read(context, plan, sql):
         return stream(context, context.connections.gateway, sql, parameters)
+    filters = _filters(context, plan, sql, parameters)
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
-            start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters)
+            start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters, filters=filters)
             narrowed = run_narrowed(context, sql, parameters, plan.shard, start)
             return start(sql) if narrowed is None else narrowed
-        start = partial(_run_over_views, context, parameters=parameters)
+        start = partial(_run_over_views, context, parameters=parameters, filters=filters)
         if (narrowed := run_narrowed(context, sql, parameters, None, start)) is not None:
             return narrowed
         with at_position(None):
@@ -434,7 +458,9 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                     plan,
                     sql,
                     parameters,
-                    lambda: learn_from_run(context, plan, _run_attached(context, plan, sql, parameters)),
+                    lambda: learn_from_run(
+                        context, plan, _run_attached(context, plan, sql, parameters, filters)
+                    ),
                 )
             from . import streamed
 
@@ -448,13 +474,33 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                 spread,
             )
             return learn_from_run(context, plan, result)
+    except MemtablePinnedError:
+        return _run_overlaid(context, shards_read(context, plan, sql), sql, parameters, filters)
     except (ProgrammingError, DataError, IntegrityError) as error:
         if plan.tier is Tier.ROUTE and not isinstance(error, ProgrammingError):
             raise
         return _as_written(context, sql, parameters, error)
 
 
-def _run_attached(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+def _run_overlaid(
+    context: Context, shards: set[int], sql: str, parameters: Parameters, filters: Filters
+) -> Result:
+    """Run the user's own text over views that include the writes which a checkpoint holds back."""
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    context.execution.measure = None  # Another text runs than the plan's.
+    opening = _opening(context, connection, sql, parameters)
+    snapshots.begin_overlaid(shards, filters)
+    try:
+        opening.run()
+    except BaseException:
+        snapshots.end_reading()
+        raise
+    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+
+
+def _run_attached(
+    context: Context, plan: Plan, sql: str, parameters: Parameters, filters: Filters = None
+) -> Result:
     """Run a plan as one query of the gateway's DuckDB, to which the shards are attached."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
@@ -467,19 +513,25 @@ def _run_attached(context: Context, plan: Plan, sql: str, parameters: Parameters
     merged = attached_sql(plan) if plan.merge else sql
     parsed = context.parsed.statement(connection, merged)
     opening = _opening(context, connection, merged, parameters, parsed, plan)
-    snapshots.read_together(shards_read(context, plan, sql), opening.run, give_up=opening.give_up)
+    snapshots.read_together(
+        shards_read(context, plan, sql), opening.run, give_up=opening.give_up, filters=filters
+    )
     return opening.result(on_close=partial(snapshots.end_reading, connection))
 
 
-def _run_on_shard(context: Context, plan: Plan, shard: int, sql: str, parameters: Parameters) -> Result:
+def _run_on_shard(
+    context: Context, plan: Plan, shard: int, sql: str, parameters: Parameters, filters: Filters
+) -> Result:
     """Run the user's own text on one shard."""
-    connection = context.connections.snapshots.on_shard(shard)
+    connection = context.connections.snapshots.on_shard(shard, filters)
     if len(shards_read(context, plan, sql)) < 2:
         return stream(context, connection, sql, parameters)
     # Reference tables are in a file of their own.
     snapshots = context.connections.snapshots
     opening = _opening(context, connection, sql, parameters)
-    snapshots.read_together({shard}, opening.run, connection=connection, give_up=opening.give_up)
+    snapshots.read_together(
+        {shard}, opening.run, connection=connection, give_up=opening.give_up, filters=filters
+    )
     return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 
@@ -506,11 +558,11 @@ def _as_written(context: Context, sql: str, parameters: Parameters, error: Error
     return _run_over_views(context, sql, parameters)
 
 
-def _run_over_views(context: Context, sql: str, parameters: Parameters) -> Result:
+def _run_over_views(context: Context, sql: str, parameters: Parameters, filters: Filters = None) -> Result:
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     numbers = list(context.gateway.transactions.stores)
     opening = _opening(context, connection, sql, parameters)
-    snapshots.read_together(numbers, opening.run, give_up=opening.give_up)
+    snapshots.read_together(numbers, opening.run, give_up=opening.give_up, filters=filters)
     return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 

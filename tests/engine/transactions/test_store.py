@@ -63,16 +63,16 @@ def test_a_commit_during_a_checkpoint_stays_in_the_wal(database, monkeypatch, tm
         assert rows(recovered, "SELECT sum(v) FROM t") == [(5,)]
 
 
-@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN ISOLATION LEVEL REPEATABLE READ"])
-def test_a_scan_that_waits_for_the_checkpoint_holds_up_no_commit(database, monkeypatch, begin):
+def test_a_snapshot_that_waits_for_the_checkpoint_holds_up_no_commit_or_query(database, monkeypatch):
     with ThreadPoolExecutor(1) as pool, database.session() as reader:
         with checkpointing(database, monkeypatch):
             assert rows(database, "SELECT sum(v) FROM t") == [(0,)]
             rows(database, "UPDATE t SET v = 1 WHERE id = 1")
-            reader.execute(begin).close()
+            reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").close()
             scan = pool.submit(lambda: reader.execute("SELECT sum(v) FROM t").fetchall())
             for _ in range(50):
                 rows(database, "UPDATE t SET v = 1 WHERE id = 1")
+            assert rows(database, "SELECT sum(v) FROM t") == [(1,)]
             assert not scan.done()
         assert scan.result() == [(1,)]
 

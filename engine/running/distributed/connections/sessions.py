@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from ....errors import Error, NotSupportedError, OperationalError, SerializationError
 from ....groups.steps import HOME
-from ....participants.markers import PLANNED, marked
+from ....participants.markers import OVER_VIEWS, PLANNED, marked
 from ....results.result import Result
 from ....storage import interruption
 from ....storage.rows import HANDED_IN
@@ -60,7 +60,7 @@ class GroupSessions:
         self._context = context
         self._groups = groups
         self._node = node
-        self._is_lent = lender is not None
+        self._hold_markers = ""
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
@@ -251,9 +251,11 @@ class GroupSessions:
         self._told[group] = {fencing.SETTING: _UNKNOWN}
         self._adopted.add(group)
 
-    def lend(self) -> GroupSessions:
-        """Others for one result alone, until `give_back`."""
-        return self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
+    def lend(self, *, is_over_views: bool = False) -> GroupSessions:
+        """Return other sessions for one result, until `give_back`. is_over_views: as the marker OVER_VIEWS says."""
+        lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
+        lent._hold_markers = PLANNED + OVER_VIEWS * is_over_views
+        return lent
 
     def give_back(self, lent: GroupSessions) -> None:
         """The result has ended, perhaps when nobody wanted it any more."""
@@ -394,7 +396,7 @@ class GroupSessions:
         """
         self.roll_back([group])
         sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
-        return [str(row[0]) for row in self._begin_by(group, marked(sql, PLANNED) if self._is_lent else sql)]
+        return [str(row[0]) for row in self._begin_by(group, marked(sql, self._hold_markers))]
 
     def let_go(self, group: str) -> bool:
         """Let commits there go on. Whether none has begun since `hold`. Raises errors.Error."""

@@ -228,10 +228,15 @@ def run_plan(
         return read_beside(context, sessions, planned.groups_read(), sql, start)
     known = GroupStatistics(context.gateway, sessions, planned.groups)
     # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
-    is_large = "rowid" not in sql and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
-    return start(
-        consistent_snapshots.reading(context, sessions, planned.groups_read(), is_large=is_large), {}
+    has_rowid = "rowid" in sql.lower()
+    read_by = consistent_snapshots.reading(
+        context,
+        sessions,
+        planned.groups_read(),
+        is_large=not has_rowid and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES,
+        is_over_views=plan.is_bound and not has_rowid,
     )
+    return start(read_by, {})
 
 
 def _run_in(

@@ -42,18 +42,19 @@ def reading(
     look_at_home: Callable[[], object] | None = None,
     *,
     is_large: bool = False,
+    is_over_views: bool = False,
 ) -> GroupSessions:
     """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
 
     look_at_home: takes a snapshot of the session's own database, which is to be of the same moment. is_large:
-    whether other nodes than primaries may as well read (`connections/replicas.py`).
+    whether other nodes than primaries may as well read (`connections/replicas.py`). is_over_views: as in `lend`.
     """
     looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
         if context.connections.transactions.open().isolation.sees_anew and not sessions.holds_snapshot:
             _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
         return sessions
-    lent = sessions.lend()
+    lent = sessions.lend(is_over_views=is_over_views)
     try:
         if looks or len(groups) > 1:
             _read_together(context, lent, groups, looks, is_large=is_large)

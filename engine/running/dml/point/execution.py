@@ -361,7 +361,7 @@ class _Execution:
     def _put(self, transaction: Transaction, writes: list[_Write]) -> None:
         table = self._plan.table
         for number, key, old, new, changed in writes:
-            transaction.write_set(number).put(table.layout, key, new, changed)
+            transaction.write_set(number).put(table.layout, key, old, new, changed)
             if table.capture is not None:
                 table.capture.put(transaction, number, old, new, changed)
 

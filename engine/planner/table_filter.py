@@ -1,0 +1,46 @@
+"""The equalities under which a query reads a table. A write to any other row cannot change the query's result."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..catalog.model import Table
+from ..lazy import dataclass
+from ..sharding import OneOf
+from ..sql.names import folded
+from ..storage.row_writes import Field, RowFilter
+from ..types import INTEGER_TYPES, Parameters, quote_identifier
+from .comparison import Comparison, Operator
+
+_EXACT_TYPES = frozenset({*INTEGER_TYPES, "VARCHAR", "UUID"})
+"""Python and DuckDB agree on which values of these types are equal. Point writes refuse tables with a collation."""
+
+
+@dataclass(frozen=True, slots=True)
+class TableFilter:
+    """The equalities of one table reference, each with its column, for any values of the parameters."""
+
+    table: tuple[str, str]
+    equalities: tuple[tuple[Comparison, Field], ...]
+
+    def bind(self, parameters: Parameters, literals: Sequence[str] | None = None) -> RowFilter:
+        """Return the rows that one execution may read."""
+        values = {
+            field: frozenset(predicate.values)
+            for comparison, field in self.equalities
+            if isinstance(predicate := comparison.predicate(field[1], parameters, literals), OneOf)
+        }
+        return RowFilter(self.table, values)
+
+
+def table_filter(table: Table, comparisons: Sequence[Comparison]) -> TableFilter:
+    """Return the filter of a reference whose rows must satisfy all these comparisons."""
+    equalities = (
+        (comparison, (quote_identifier(column.name), column.type))
+        for comparison in comparisons
+        for column in table.columns
+        if comparison.operator is Operator.IN
+        and column.type in _EXACT_TYPES
+        and folded(column.name) == folded(comparison.column)
+    )
+    return TableFilter(table.key, tuple(equalities))

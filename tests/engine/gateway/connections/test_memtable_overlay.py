@@ -1,0 +1,128 @@
+"""Queries see all committed rows without waiting for a checkpoint, and flush only the writes that they may read."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, contextmanager
+from unittest.mock import patch
+
+import duckdb
+import pytest
+
+from duckraft.engine.errors import DataError
+from duckraft.engine.transactions.memtable import Memtable
+from tests.configurations.groups import with_groups
+
+pytestmark = pytest.mark.sql
+
+TABLES = {
+    "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, name TEXT, tags INT[])": " SHARD BY HASH (id)",
+    "CREATE TABLE log (tenant INT, line TEXT)": " SHARD BY HASH (tenant)",
+    "CREATE VIEW totals AS SELECT tenant, count(*) AS n FROM t GROUP BY ALL": "",
+    "INSERT INTO t SELECT i, i % 3, 'old', [i] FROM range(100) AS r(i)": "",
+}
+QUERIES = [
+    "SELECT * FROM t ORDER BY id",
+    "SELECT count(*), max(name) FROM t WHERE tenant = 1",
+    "SELECT count(*) FROM t WHERE tenant > 6",
+    "SELECT * FROM totals ORDER BY ALL",
+    "SELECT count(*), max(line) FROM log WHERE tenant = 7",
+    "SELECT count(*) FROM log JOIN t USING (tenant)",
+]
+
+
+def writes(turn):
+    return [
+        f"UPDATE t SET name = 'new' WHERE id = {turn}",
+        f"UPDATE t SET tenant = 7 WHERE id = {20 + turn}",
+        f"DELETE FROM t WHERE id = {40 + turn}",
+        f"DELETE FROM t WHERE id = {60 + turn}",
+        f"INSERT INTO t (id, tenant, name) VALUES ({60 + turn}, 8, 'again')",
+        f"INSERT INTO log VALUES (7, 'line {turn}')",
+    ]
+
+
+def memtables(database):
+    stores = (one.gateway.transactions.stores for one in with_groups(database))
+    return [store.memtable for each in stores for store in each.values()]
+
+
+@contextmanager
+def pinned(database):
+    """Has every shard look as it does during a checkpoint, and fails whatever would wait for that."""
+
+    def refuse(memtable):
+        assert not memtable.is_held_up()
+
+    with ExitStack() as stack:
+        stack.enter_context(patch.object(Memtable, "wait_for_pin", refuse))
+        for memtable in memtables(database):
+            memtable.flush()
+            stack.enter_context(memtable.pinned())
+        yield
+
+
+@pytest.fixture
+def oracle(session):
+    """Plain DuckDB with the same rows. The writes have run often enough to take the fast path in each group."""
+    with duckdb.connect() as plain:
+        for sql in [*TABLES, *(sql for turn in range(8) for sql in writes(turn))]:
+            session.execute(sql + TABLES.get(sql, ""))
+            plain.execute(sql)
+        yield plain
+
+
+def compare(session, oracle, statements):
+    for sql in statements:
+        session.execute(sql)
+        oracle.execute(sql)
+    for sql in QUERIES:
+        assert session.execute(sql).fetchall() == oracle.execute(sql).fetchall(), sql
+
+
+def test_queries_see_the_writes_that_a_checkpoint_holds_back(database, session, oracle):
+    with pinned(database):
+        compare(session, oracle, writes(10) + writes(11))
+        assert not all(one.is_empty for one in memtables(database))
+        with pytest.raises(DataError):
+            session.execute("SELECT name::INT FROM t").fetchall()
+        session.execute(QUERIES[0])  # Nobody reads this result.
+        compare(session, oracle, [*writes(12), "BEGIN"])
+        compare(session, oracle, ["COMMIT"])
+    compare(session, oracle, writes(13))
+
+
+@pytest.mark.internals
+def test_a_batch_is_overlaid_and_its_open_result_outlasts_the_flush(database, session, oracle):
+    load = "INSERT INTO t (tenant, id) SELECT 1, i FROM range({}, {}) AS r(i)".format
+    compare(session, oracle, [load(1000, 1500), load(10_000, 40_000)])
+    with pinned(database):
+        compare(session, oracle, [*writes(10)[:3], load(2000, 2500)])
+        assert any(one._active.batches for one in memtables(database))
+        result, expected = session.execute(QUERIES[0]), oracle.execute(QUERIES[0]).fetchall()
+    compare(session, oracle, writes(11))
+    assert result.fetchall() == expected
+
+
+@pytest.mark.internals
+def test_a_query_flushes_only_for_rows_that_it_may_read(database, session, oracle):
+    compare(session, oracle, [])
+    count = "SELECT count(*) FROM {} WHERE {} = ?".format
+    cases = [
+        ("UPDATE t SET tenant = 7 WHERE id = 90", count("t", "tenant"), 1, False),
+        ("UPDATE t SET tenant = 7 WHERE id = 93", count("t", "tenant"), 0, True),
+        ("UPDATE t SET tenant = 7 WHERE id = 96", count("t", "tenant"), "7", True),
+        ("DELETE FROM t WHERE id = 80", count("t", "name"), "new", False),
+        ("DELETE FROM t WHERE id = 81", count("t", "name"), "old", True),
+        ("DELETE FROM t WHERE id = 82", count("t", "name COLLATE nocase"), "OLD", True),
+        ("DELETE FROM t WHERE id = 83", count("t", "name = 'old' OR tenant"), 55, True),
+        ("INSERT INTO log VALUES (7, 'a')", count("t", "tenant"), 7, False),
+        ("INSERT INTO log VALUES (7, 'b')", count("log", "tenant = 7 AND line"), "a", False),
+        ("INSERT INTO log VALUES (7, 'c')", count("log", "tenant = 7 AND line"), "c", True),
+    ]
+    for write, query, value, flushes in cases:
+        session.execute(query, [value]).close()  # Planning may flush for statistics.
+        database.gateway.transactions.show()
+        session.execute(write)
+        oracle.execute(write)
+        assert session.execute(query, [value]).fetchall() == oracle.execute(query, [value]).fetchall()
+        assert all(one.is_empty for one in memtables(database)) == flushes, write
