@@ -202,6 +202,19 @@ class Result:
         while (batch := self._next_batch(rows_per_batch)) is not None:
             yield batch
 
+    def has_few_exact_values(self, most_rows: int) -> bool:
+        """Return whether so few rows are left, and Arrow would say no more than their values. Raises errors.Error.
+
+        Otherwise the rows must be read as Arrow.
+        """
+        again = self.again
+        if again is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
+            return False
+        if not self._values_will_do():
+            self._run_again(again)
+            return False
+        return not self.streaming and length_hint(self._ahead) <= most_rows
+
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
         """The frame, or arrays by name, that `take` makes of all rows, where `waits_in_duckdb`. Raises errors.Error."""
         self._check_values()

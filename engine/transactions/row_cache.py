@@ -92,6 +92,7 @@ class _Table:
     """cost_s: the CPU time of reading one row, and of reading a whole page; 0 until it was measured.
 
     pages: those that are cached. misses: since they were last dropped. page_bytes: of the last page that was read.
+    was_free: whether the last miss found no row. Inserts of scattered keys gain nothing from pages.
     """
 
     layout: RowLayout
@@ -99,6 +100,7 @@ class _Table:
     pages: set[Key] = field(default_factory=set)
     misses: int = 0
     page_bytes: int = 0
+    was_free: bool = False
 
 
 class RowCache:
@@ -160,6 +162,7 @@ class RowCache:
             row, table.page_bytes = blocks[name[1]].get(key), _PAGE_BYTES + blocks[name[1]].size_bytes
         else:
             blocks, row = {}, self._read_row(layout, key)
+        table.was_free = row is None
         if len(numbers) <= 1:
             spent_s, before_s = self._clock() - began_s, table.cost_s[is_whole]
             table.cost_s[is_whole] = before_s + (spent_s - before_s) * (_SMOOTHING if before_s else 1)
@@ -242,6 +245,7 @@ class RowCache:
         row_s, page_s = table.cost_s
         if (
             table.misses > _SETTLED_MISSES
+            and not table.was_free
             and 0 < row_s >= page_s / _CHEAP_PAGE
             and self.size_bytes < self.limit_bytes * 0.9
         ):

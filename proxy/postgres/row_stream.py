@@ -16,6 +16,9 @@ if TYPE_CHECKING:
 _ARROW_ROWS = 8192
 """Rows of a batch: some 200 kB of messages, so that a slow reader does not hold much."""
 
+_FEW_ROWS = 256
+"""Encoding so many rows one by one is faster than making a batch of them."""
+
 
 class RowStream:
     """Reads a result once, from its first row to its last. It may stop after any row and go on later."""
@@ -30,6 +33,8 @@ class RowStream:
 
     def pieces(self, limit: int = 0) -> Iterator[tuple[bytes, int]]:
         """Messages, and how many rows they are, up to `limit` rows (0: all that are left). Raises errors.Error."""
+        if self._uses_arrow and self._batches is None and self._result.has_few_exact_values(_FEW_ROWS):
+            self._uses_arrow = False
         left = limit
         while True:
             size = min(BATCH_ROWS, left) if limit else BATCH_ROWS
