@@ -6,7 +6,11 @@ import random
 import statistics
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from functools import partial
 
 import click
@@ -14,17 +18,22 @@ import psycopg
 
 from tests.proxy.postgresql import running_server
 
-from .keyed_table import LAYOUTS, LOAD_ROWS, connect, deployed
+from . import overload
+from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
-GOALS = {"server": 2.0, "groups": 1.5}
+PARTS = ("throughput", "growth", "aging", "checkpoint", "overload")
+GOALS, GOAL_BESIDE_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
 """Of PostgreSQL's queries per second."""
-WRITES_PER_S, _WRITERS = 200, 8
+CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
+_MEMORY = "4GB"
+_ROUNDS = 3
+_SPAN, _MONTH = timedelta(days=90), timedelta(days=30)
+_QUIET_S = 30
 _TABLE = (
     "CREATE TABLE event (tenant INTEGER, id BIGINT, created TIMESTAMP, page TEXT, visitor INTEGER, amount INTEGER,"
     " PRIMARY KEY (tenant, id))"
 )
-_SPAN_S = 90 * 86400
-_LAST_MONTH = "FROM event WHERE tenant = %s AND created >= TIMESTAMP '2026-03-02'"
+_LAST_MONTH = "FROM event WHERE tenant = %s AND created >= TIMESTAMP '{}'"
 QUERIES = (
     f"SELECT date_trunc('day', created), count(*), sum(amount) {_LAST_MONTH} GROUP BY 1 ORDER BY 1",
     f"SELECT page, count(*) {_LAST_MONTH} GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 10",
@@ -33,100 +42,220 @@ QUERIES = (
 )
 
 
-def _load(connection, rows, tenants):
-    """Inserts events in the order of time. Of 2,000 tenants, the largest has 475 times the rows of the smallest."""
-    share = "CAST(i * 2654435761 % 4294967296 AS FLOAT8) / 4294967296"
-    created = f"TIMESTAMP '2026-01-01' + i * INTERVAL '{_SPAN_S * 1000 // rows} milliseconds'"
-    tenant = f"floor({tenants} * power({share}, 3))"
-    values = f"{tenant}, i, {created}, '/page/' || 100 + i * 31 % 499, i * 17 % 99991, i % 97"
-    for first in range(0, rows, LOAD_ROWS):
-        numbers = f"generate_series({first}::BIGINT, {min(first + LOAD_ROWS, rows) - 1})"
-        connection.execute(f"INSERT INTO event SELECT {values} FROM {numbers} AS numbers(i)")
+@dataclass(frozen=True)
+class Events:
+    """The table in one database. rows: of the first 90 days. age: the time of its latest event. on: its placement."""
+
+    connect: Callable[[], psycopg.Connection]
+    rows: int
+    tenants: int
+    age: timedelta = _SPAN
+    on: str = ""
+
+    def run(self, *statements):
+        with self.connect() as connection:
+            for sql in statements:
+                connection.execute(sql)
+
+    def load(self, start, end, step):
+        """Inserts events in the order of time. Of 2,000 tenants, the largest has 475 times the rows of the smallest."""
+        share = "CAST(i * 2654435761 % 4294967296 AS FLOAT8) / 4294967296"
+        created = (
+            f"TIMESTAMP '{START}' + i * INTERVAL '{_SPAN // self.rows // timedelta.resolution} microseconds'"
+        )
+        tenant = f"floor({self.tenants} * power({share}, 3))"
+        values = f"{tenant}, i, {created}, '/page/' || 100 + i * 31 % 499, i * 17 % 99991, i % 97"
+        for first in range(start, end, step):
+            numbers = f"generate_series({first}::BIGINT, {min(first + step, end) - 1})"
+            self.run(f"INSERT INTO event SELECT {values} FROM {numbers} AS numbers(i)")
+
+    def answers(self):
+        with self.connect() as connection:
+            return [self._query(connection, sql, one) for sql in QUERIES for one in (0, self.tenants - 1)]
+
+    def _query(self, connection, sql, tenant):
+        return connection.execute(sql.format(START + self.age - _MONTH), [tenant], prepare=True).fetchall()
+
+    def ask(self, connection):
+        self._query(connection, random.choice(QUERIES), random.randrange(self.tenants))
+
+    def write(self, connection):
+        sql = f"INSERT INTO event VALUES (%s, %s, TIMESTAMP '{START + self.age}', '/page/100', 1, 1)"
+        connection.execute(
+            sql, [random.randrange(self.tenants), 1 << 62 | random.getrandbits(62)], prepare=True
+        )
+
+    def count_latest(self, connection):
+        """This query needs the latest writes of every shard."""
+        connection.execute(f"SELECT count(*) FROM event WHERE id >= {1 << 62}").fetchall()
+
+    def scan(self, connection):
+        connection.execute("SELECT page, count(*), sum(amount) FROM event GROUP BY 1").fetchall()
+
+    def compacted_rows(self):
+        with self.connect() as connection:
+            sql = "SELECT sum(value) FROM duckraft.metrics WHERE name = 'duckraft_compaction_rows_total'"
+            return connection.execute(sql).fetchone()[0]
 
 
-def _ask(connection, tenants):
-    connection.execute(random.choice(QUERIES), [random.randrange(tenants)], prepare=True).fetchall()
+_DASHBOARDS = [(Events.ask, 0)] * CLIENTS
+_WRITES = [(Events.write, _WRITERS / WRITES_PER_S)] * _WRITERS
+SCENARIOS = {"alone": [], "beside writes": _WRITES, "beside scans": [(Events.scan, 0)]}
 
 
-def _write(connection, tenants):
-    sql = "INSERT INTO event VALUES (%s, %s, TIMESTAMP '2026-04-01 00:00:00', '/page/100', 1, 1)"
-    connection.execute(sql, [random.randrange(tenants), 1 << 62 | random.getrandbits(62)], prepare=True)
+@dataclass
+class Tally:
+    """The latencies of the readers in some runs, and the number of statements of the other sessions."""
+
+    seconds: float = 0
+    latencies_ms: list[float] = field(default_factory=list)
+    others: int = 0
+
+    @property
+    def rate(self):
+        return len(self.latencies_ms) / self.seconds
+
+    def __str__(self):
+        cuts = statistics.quantiles(self.latencies_ms, n=100)
+        beside = f", the others {self.others / self.seconds:.1f}/s" if self.others else ""
+        return (
+            f"{self.rate:.0f} queries/s, median {cuts[49]:.1f} ms, 99th percentile {cuts[98]:.0f} ms{beside}"
+        )
 
 
-def _scan(connection, _tenants):
-    connection.execute("SELECT page, count(*), sum(amount) FROM event GROUP BY 1").fetchall()
+@contextmanager
+def _measuring(events, tally, others, readers=_DASHBOARDS):
+    """Has sessions repeat their work, each at its period, for as long as the block runs."""
+    sessions, is_over = readers + others, threading.Event()
 
-
-def _repeat(open_connection, work, tenants, period_s, is_over):
-    """Returns the latencies."""
-    latencies_s, started_s = [], time.perf_counter()
-    with open_connection() as connection:
-        while not is_over.wait(max(0, started_s + period_s * len(latencies_s) - time.perf_counter())):
+    def repeat(connection, session):
+        (work, period_s), latencies_ms = session, []
+        while not is_over.wait(max(0, started_s + period_s * len(latencies_ms) - time.perf_counter())):
             began_s = time.perf_counter()
-            work(connection, tenants)
-            latencies_s.append(time.perf_counter() - began_s)
-    return latencies_s
+            work(events, connection)
+            latencies_ms.append(1000 * (time.perf_counter() - began_s))
+        return latencies_ms
+
+    with ExitStack() as stack, ThreadPoolExecutor(len(sessions)) as pool:
+        connections = [stack.enter_context(events.connect()) for _ in sessions]
+        started_s = time.perf_counter()
+        runs = pool.map(repeat, connections, sessions)
+        try:
+            yield
+        finally:
+            is_over.set()
+        tally.seconds += time.perf_counter() - started_s
+        results = list(runs)
+    tally.latencies_ms += [one for result in results[: len(readers)] for one in result]
+    tally.others += sum(map(len, results[len(readers) :]))
 
 
-SCENARIOS = {
-    "alone": [],
-    "beside writes": [(_write, _WRITERS / WRITES_PER_S)] * _WRITERS,
-    "beside scans": [(_scan, 0)],
-}
+def _side_by_side(tables, others, seconds):
+    """Returns a tally for each table. They take turns, after a round that warms the caches and builds the key maps."""
+    tallies = [Tally() for _ in tables]
+    for turn in range(1 + _ROUNDS):
+        for events, tally in zip(tables, tallies, strict=True):
+            with _measuring(events, tally if turn else Tally(), others):
+                time.sleep(seconds / _ROUNDS)
+    return tallies
 
 
-def _measure(open_connection, others, tenants, clients, seconds):
-    """Returns the dashboards' queries per second, and a description of the run."""
-    sessions, is_over = [(_ask, 0)] * clients + others, threading.Event()
-    with ThreadPoolExecutor(len(sessions)) as pool:
-        runs = [
-            pool.submit(_repeat, open_connection, work, tenants, period_s, is_over)
-            for work, period_s in sessions
-        ]
-        time.sleep(seconds)
-        is_over.set()
-    latencies_ms = [1000 * one for run in runs[:clients] for one in run.result()]
-    rate, cuts = len(latencies_ms) / seconds, statistics.quantiles(latencies_ms, n=100)
-    beside = (
-        f", the others {sum(len(run.result()) for run in runs[clients:]) / seconds:.1f}/s" if others else ""
+@contextmanager
+def _postgresql(rows, tenants):
+    """Like duckraft, it has the whole table in its own cache."""
+    settings = [f"shared_buffers={_MEMORY}", "work_mem=64MB", "max_wal_size=16GB", "jit=off"]
+    with running_server(settings) as server:
+        events = Events(partial(psycopg.connect, server.address, autocommit=True), rows, tenants)
+        events.run(_TABLE)
+        events.load(0, rows, LOAD_ROWS)
+        events.run("CREATE INDEX ON event (tenant, created)", "VACUUM ANALYZE event", "CHECKPOINT")
+        yield events
+
+
+@contextmanager
+def _duckraft(layout, rows, tenants):
+    with deployed(layout, _MEMORY) as (cluster, on):
+        events = Events(partial(connect, cluster), rows, tenants, on=on)
+        events.run(f"{_TABLE} SORTED BY (tenant, created) SHARD BY HASH (tenant){on}")
+        events.load(0, rows, LOAD_ROWS)
+        events.run("OPTIMIZE TABLE event")
+        yield events
+
+
+def _throughput(layout, ours, theirs, seconds):
+    theirs.run(f"DELETE FROM event WHERE id >= {theirs.rows}")  # These are the writes of the previous layout.
+    if ours.answers() != theirs.answers():
+        raise click.ClickException(f"{layout}: the answers differ from PostgreSQL's")
+    for name, others in SCENARIOS.items():
+        own, other = _side_by_side([ours, theirs], others, seconds)
+        goal = GOAL_BESIDE_SCANS if name == "beside scans" else GOALS[layout]
+        click.echo(f"{layout}, {name}: {own.rate / other.rate:.2f} of PostgreSQL (goal {goal}); {own}")
+        click.echo(f"  PostgreSQL: {other}")
+
+
+def _growth(small, seconds):
+    with _duckraft("server", 10 * small.rows, 10 * small.tenants) as large:
+        before, after = _side_by_side([small, large], [], seconds)
+    ratio = statistics.median(after.latencies_ms) / statistics.median(before.latencies_ms)
+    click.echo(
+        f"server, ten times the tenants and rows: {ratio:.2f} times the median latency (goal 2); {after}"
     )
-    return rate, f"{rate:.0f} queries/s, median {cuts[49]:.1f} ms, 99th percentile {cuts[98]:.0f} ms{beside}"
 
 
-def _run(open_connection, clauses, finishing, rows, tenants, clients, seconds):
-    """Returns some answers, and the result of each scenario."""
-    with open_connection() as connection:
-        connection.execute(_TABLE + clauses)
-        _load(connection, rows, tenants)
-        for sql in finishing:
-            connection.execute(sql)
-        answers = [connection.execute(sql, [one]).fetchall() for sql in QUERIES for one in (0, tenants - 1)]
-    measure = partial(_measure, open_connection, tenants=tenants, clients=clients, seconds=seconds)
-    measure(SCENARIOS["beside writes"])  # This warms the caches and builds the key maps.
-    return answers, {name: measure(others) for name, others in SCENARIOS.items()}
+def _aging(fresh, seconds):
+    rows, added = fresh.rows, fresh.rows // 10
+    with _duckraft("server", rows, fresh.tenants) as loaded:
+        aged, optimized = replace(loaded, age=1.1 * _SPAN), loaded.compacted_rows()
+        aged.run("UPDATE event SET amount = amount + 1 WHERE id % 10 = 0")
+        aged.load(rows, rows + added, 10_000)
+        compacted = None
+        while compacted != (compacted := aged.compacted_rows()):
+            time.sleep(_QUIET_S)
+        before, after = _side_by_side([fresh, aged], [], seconds)
+    click.echo(f"server, aged: {after.rate / before.rate:.2f} of a fresh load (goal 0.8); {after}")
+    click.echo(
+        f"  uncompressed bytes that compaction wrote per byte loaded: {(compacted - optimized) / added:.2f};"
+        f" for the first load, with OPTIMIZE: {optimized / rows:.2f}"
+    )
+
+
+def _checkpoint(layout, events):
+    """Loads a row of 1 kB for every 20 events into the same shards, beside dashboards and point writes."""
+    count, body = events.rows // 20, " || ".join(f"sha256((i * 16 + {at})::TEXT)" for at in range(16))
+    readers = [(Events.ask, 0.02), (Events.count_latest, 0.1)]
+    events.run(f"CREATE TABLE document (id BIGINT, body TEXT) SHARD BY HASH (id){events.on}")
+    with _measuring(events, Tally(), _WRITES, readers):
+        time.sleep(5)
+    with _measuring(events, tally := Tally(), _WRITES, readers):
+        events.run(f"INSERT INTO document SELECT i, {body} FROM range({count}) AS r(i)", "CHECKPOINT")
+    click.echo(
+        f"{layout}, load and checkpoint of {count / 1e6:.1f} GB in {tally.seconds:.0f} s:"
+        f" slowest read {max(tally.latencies_ms) / 1000:.2f} s (goal 1); {tally}"
+    )
 
 
 @click.command("tenants")
-@click.argument("layouts", nargs=-1, type=click.Choice(LAYOUTS))
+@click.argument("parts", nargs=-1, type=click.Choice(PARTS))
+@click.option("--layout", "layouts", multiple=True, default=LAYOUTS, type=click.Choice(LAYOUTS))
 @click.option("--rows", default=20_000_000, show_default=True)
 @click.option("--tenants", default=2000, show_default=True)
-@click.option("--clients", default=8, show_default=True, type=click.IntRange(min=1))
-@click.option("--seconds", default=10.0, show_default=True, help="For each scenario.")
-def tenants_command(layouts, **workload):
-    """Dashboards of many tenants on a sorted table, beside PostgreSQL."""
-    with running_server() as server:
-        finishing = ["CREATE INDEX ON event (tenant, created)", "VACUUM ANALYZE event", "CHECKPOINT"]
-        expected, theirs = _run(
-            partial(psycopg.connect, server.address, autocommit=True), "", finishing, **workload
-        )
-    for name, (_, text) in theirs.items():
-        click.echo(f"PostgreSQL, {name}: {text}")
-    for layout in layouts or LAYOUTS:
-        with deployed(layout, "4GB") as (cluster, on):
-            clauses = f" SORTED BY (tenant, created) SHARD BY HASH (tenant){on}"
-            answers, ours = _run(partial(connect, cluster), clauses, ["OPTIMIZE TABLE event"], **workload)
-        if answers != expected:
-            raise click.ClickException(f"{layout}: the answers differ from PostgreSQL's")
-        for name, (rate, text) in ours.items():
-            goal = f" (goal {GOALS[layout]})" if name == "alone" else ""
-            click.echo(f"{layout}, {name}: {rate / theirs[name][0]:.2f} of PostgreSQL{goal}; {text}")
+@click.option("--seconds", default=12.0, show_default=True, help="For each scenario.")
+def tenants_command(parts, layouts, rows, tenants, seconds):
+    """Dashboards of many tenants on a sorted table. Growth and aging are measured on a server."""
+    parts = set(parts or PARTS)
+    with ExitStack() as stack:
+        theirs = stack.enter_context(_postgresql(rows, tenants)) if "throughput" in parts else None
+        for layout in layouts:
+            if parts <= ({"overload"} if layout == "server" else {"overload", "growth", "aging"}):
+                continue
+            with _duckraft(layout, rows, tenants) as ours:
+                if theirs is not None:
+                    _throughput(layout, ours, theirs, seconds)
+                if layout == "server" and "growth" in parts:
+                    _growth(ours, seconds)
+                if layout == "server" and "aging" in parts:
+                    _aging(ours, seconds)
+                if "checkpoint" in parts:
+                    _checkpoint(layout, ours)
+    if "overload" in parts:
+        overload.run(seconds=seconds)
