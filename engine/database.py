@@ -45,8 +45,6 @@ if TYPE_CHECKING:
     from .services.cluster import PrimarySession
     from .subscriber.service import SubscriptionService
 
-_THREADS = "SELECT system.main.current_setting('threads')"
-
 
 class Database:
     """A sharded database embedded in this process. Also a context manager. main: see `open_beside`."""
@@ -114,11 +112,10 @@ class Database:
 
     def open_beside(self, name: str, path: Path | None) -> Database:
         """Open or make another database of this one's server, with the same roles and limits. Raises as `open`."""
-        with self.gateway.asking(about_rows=False) as connection:
-            ((threads,),) = duck.rows(connection, _THREADS)
-        instance_of = partial(open_instance, threads, self.gateway.transactions.memory.setting)
+        instance_of = partial(open_instance, self.gateway.threads, self.gateway.transactions.memory.setting)
         gateway = open_gateway(path, self.catalog.default_shards, instance_of)
         gateway.name, gateway.server, gateway.databases = name, self.gateway.server, self.gateway.databases
+        gateway.admission = self.gateway.admission
         gateway.access.follow(self.gateway.access)
         gateway.transactions.supervisor.on_failure = self.gateway.transactions.supervisor.on_failure
         return Database(gateway, self)

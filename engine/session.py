@@ -45,7 +45,7 @@ from .sql import nesting
 from .sql.dialect import Dialect
 from .sql.shown_list import UNRESERVED_LISTS
 from .sql.statement import Statement
-from .storage import duck
+from .storage import duck, interruption
 from .storage.interruption import Running
 from .transactions.transaction import State
 from .types import Parameters, quote_string
@@ -418,6 +418,8 @@ class Session(DeprecatedLookups):
         self.statement, self.since = statement, time.time()
         execution = Execution(statement, self.name, self.since, self.client.user, parameters)
         self.context.execution = execution
+        # A user-defined function may run statements in another session, while its caller holds a slot.
+        self.context.may_queue = self.is_counted and interruption.current() is None
         if self._is_monitored:
             running.on_end = partial(self.context.gateway.monitor.finish, execution)
         return running

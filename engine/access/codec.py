@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from .rights import Right, TableRight
-from .roles import Access, Object, Role
+from .roles import Access, Object, Priority, Role
 
 if TYPE_CHECKING:
     from .verifiers import Verifier
@@ -52,6 +52,8 @@ def _role_to_json(role: Role) -> dict[str, Any]:
     settings = {"settings": dict(sorted(role.settings.items()))} if role.settings else {}
     identity = {"identity": role.identity} if role.identity != role.name else {}
     limit = {"statement_limit_ms": role.statement_limit_ms} if role.statement_limit_ms else {}
+    concurrency = {"concurrency_limit": role.concurrency_limit} if role.concurrency_limit else {}
+    priority = {"priority": role.priority.name} if role.priority else {}
     return {
         "name": role.name,
         "verifier": None if role.verifier is None else str(role.verifier),
@@ -64,6 +66,8 @@ def _role_to_json(role: Role) -> dict[str, Any]:
         **settings,
         **identity,
         **limit,
+        **concurrency,
+        **priority,
     }
 
 
@@ -81,6 +85,8 @@ def _role_from_json(value: Any) -> Role:
         settings={_text(name): _text(setting) for name, setting in dict(value.get("settings", {})).items()},
         identity=_text(value.get("identity", "")),
         statement_limit_ms=_limit(value.get("statement_limit_ms")),
+        concurrency_limit=_limit(value.get("concurrency_limit")),
+        priority=Priority[_text(value["priority"])] if "priority" in value else None,
     )
 
 

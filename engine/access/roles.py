@@ -8,9 +8,11 @@ statement needs (`running/permitting/permission.py`).
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
 from datetime import datetime
+from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from ..errors import ProgrammingError
@@ -40,6 +42,14 @@ NO_USER = "duckraft"
 """The maker of what is made without a user; no role can have this name."""
 
 
+class Priority(IntEnum):
+    """The value of a priority is a role's weight in the admission queue."""
+
+    LOW = 1
+    NORMAL = 4
+    HIGH = 16
+
+
 @dataclass(frozen=True, slots=True)
 class Role:
     """Somebody who may log in, or a group of such.
@@ -62,6 +72,10 @@ class Role:
     identity: str = ""
     statement_limit_ms: int | None = None
     """How long each statement of it and of its members may run; None for any time."""
+    concurrency_limit: int | None = None
+    """The role, and each of its members, may run this many scans at once on a node."""
+    priority: Priority | None = None
+    """A role without a priority inherits one."""
 
     def __post_init__(self) -> None:
         if not self.identity:
@@ -89,6 +103,11 @@ class Access:
     def has_users(self) -> bool:
         """Whether anybody must log in."""
         return any(role.login for role in self.roles.values())
+
+    @property
+    def has_quotas(self) -> bool:
+        """Whether any role has a concurrency limit or a priority, which earlier releases would forget."""
+        return any(role.concurrency_limit or role.priority for role in self.roles.values())
 
     def find(self, name: str) -> Role | None:
         """The role of this name, or None. PUBLIC is none."""
@@ -129,15 +148,41 @@ class Access:
         """Whether a role has a right on the system."""
         if self.is_superuser(name):
             return True
-        known = (self.roles.get(one) for one in self.acting_as(name))
-        return any(role is not None and right in role.system for role in known)
+        return any(right in role.system for role in self._with_groups(name))
+
+    def _with_groups(self, name: str) -> list[Role]:
+        return [self.roles[one] for one in self.acting_as(name) if one in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
         """The lowest limit of a role and of those that it is a member of. Superusers have none."""
-        known = () if self.is_superuser(name) else (self.roles.get(one) for one in self.acting_as(name))
-        return min(
-            (role.statement_limit_ms for role in known if role and role.statement_limit_ms), default=None
+        known = () if self.is_superuser(name) else self._with_groups(name)
+        return min((role.statement_limit_ms for role in known if role.statement_limit_ms), default=None)
+
+    def concurrency_limit(self, name: str) -> int | None:
+        """Return the lowest limit of a role and of those that it is a member of. Superusers have none."""
+        known = () if self.is_superuser(name) else self._with_groups(name)
+        return min((role.concurrency_limit for role in known if role.concurrency_limit), default=None)
+
+    def priority(self, name: str) -> Priority:
+        """Return a role's own priority, or else the highest among the roles that it is a member of."""
+        if (own := self.find(name)) is not None and own.priority is not None:
+            return own.priority
+        return max(
+            (role.priority for role in self._with_groups(name) if role.priority), default=Priority.NORMAL
         )
+
+    def raised_allowance(self, before: Access, identity: str) -> str:
+        """Return the limit or priority of a role that is higher than it was, or an empty string if none is."""
+        old, new = before._allowances(identity), self._allowances(identity)
+        return next((option for option in old if new[option] > old[option]), "")
+
+    def _allowances(self, identity: str) -> dict[str, float]:
+        name = next((role.name for role in self.roles.values() if role.identity == identity), "")
+        return {
+            "STATEMENT LIMIT": self.statement_limit_ms(name) or math.inf,
+            "CONCURRENCY LIMIT": self.concurrency_limit(name) or math.inf,
+            "PRIORITY": self.priority(name),
+        }
 
     def owns(self, name: str, target: Object) -> bool:
         """Whether a role owns an object, or may do what its owner may."""

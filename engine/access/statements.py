@@ -2,6 +2,7 @@
 
     CREATE USER|ROLE [IF NOT EXISTS] name [WITH] [PASSWORD 'text'|NULL] [[NO]LOGIN] [[NO]SUPERUSER]
         [CONNECTION LIMIT n] [STATEMENT LIMIT 'duration'|NULL] [VALID UNTIL 'time'] [IN ROLE name, …]
+        [CONCURRENCY LIMIT n|NULL] [PRIORITY LOW|NORMAL|HIGH|NULL]
     ALTER USER|ROLE name [WITH] the same, or RENAME TO name
     ALTER USER|ROLE name SET setting TO|= value|DEFAULT, or RESET setting|ALL
     DROP USER|ROLE [IF EXISTS] name, …
@@ -27,12 +28,12 @@ from ..sql.durations import milliseconds
 from ..sql.lexer import Kind
 from ..sql.words import Words
 from .rights import Right, TableRight
-from .roles import NEW_SEQUENCES, NEW_TABLES
+from .roles import NEW_SEQUENCES, NEW_TABLES, Priority
 
 _ROLE_USAGE = (
     "CREATE USER name [PASSWORD 'text'] [[NO]LOGIN] [[NO]SUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
-    " [STATEMENT LIMIT 'duration'] [IN ROLE name]; ALTER USER takes the same, RENAME TO, SET setting = value and"
-    " RESET setting."
+    " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY LOW | NORMAL | HIGH] [IN ROLE name];"
+    " ALTER USER takes the same, RENAME TO, SET setting = value and RESET setting."
 )
 _GRANT_USAGE = (
     f"GRANT {' | '.join(TableRight)} | ALL ON [TABLE] name TO role; GRANT {' | '.join(Right)} | ALL ON SYSTEM TO role;"
@@ -239,6 +240,10 @@ def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
             changes["connection_limit"] = _limit(words)
         elif words.take("STATEMENT", "LIMIT"):
             changes["statement_limit_ms"] = _statement_limit_ms(words)
+        elif words.take("CONCURRENCY", "LIMIT"):
+            changes["concurrency_limit"] = _concurrency_limit(words)
+        elif words.take("PRIORITY"):
+            changes["priority"] = _priority(words)
         elif words.take("VALID", "UNTIL"):
             changes["valid_until"] = _time(words)
         elif words.take("IN", "ROLE"):
@@ -273,6 +278,25 @@ def _limit(words: Words) -> int | None:
 
 def _statement_limit_ms(words: Words) -> int | None:
     return None if words.take("NULL") else milliseconds(words.value(), "STATEMENT LIMIT") or None
+
+
+def _concurrency_limit(words: Words) -> int | None:
+    position = words.position
+    limit = None if words.take("NULL") else _limit(words)
+    if limit == 0:
+        raise ProgrammingError(
+            "CONCURRENCY LIMIT must be at least 1",
+            sqlstate="22023",
+            position=position,
+            hint="Use CONCURRENCY LIMIT NULL to remove the limit.",
+        )
+    return limit
+
+
+def _priority(words: Words) -> Priority | None:
+    if (name := words.take_one("NULL", *Priority.__members__)) is None:
+        raise words.error()
+    return Priority.__members__.get(name)
 
 
 def _time(words: Words) -> datetime | None:

@@ -41,6 +41,8 @@ class UserInfo:
     system_rights: list[str]
     settings: list[str] = field(default_factory=list)
     statement_limit_ms: int | None = None
+    concurrency_limit: int | None = None
+    priority: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,8 +21,8 @@ from ..transactions.transaction import State
 class SessionInfo:
     """A row of `duckraft.sessions`.
 
-    state: `active`, `waiting`, `idle in transaction`, `failed in transaction` or `idle`. transaction: the id of the one
-    that was begun. statement_at, statement: of the one that runs, or ran last.
+    state: `active`, `queued`, `waiting`, `idle in transaction`, `failed in transaction` or `idle`. transaction: the id
+    of the one that was begun. statement_at, statement: of the one that runs, or ran last.
     """
 
     session: str

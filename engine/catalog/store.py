@@ -64,7 +64,7 @@ FORMAT_WITH_OPTIONS = 14
 
 FORMAT_WITH_BARE_SHARDS = 15
 """That of a database with local keys or indexes that exist only in the catalog. Earlier programs expect DuckDB to have
-them. It is also that of one with sort keys, which they would forget."""
+them. It is also that of one with sort keys, or with priorities or concurrency limits, which they would forget."""
 NEWEST_FORMAT = FORMAT_WITH_BARE_SHARDS
 
 _AS_STORED = json.JSONEncoder()
@@ -195,7 +195,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if _relies_on_bare_shards(catalog) or any(table.sort_key for table in catalog.listed_tables()):
+    has_sort_keys = any(table.sort_key for table in catalog.listed_tables())
+    if _relies_on_bare_shards(catalog) or has_sort_keys or catalog.access.has_quotas:
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar, cast
 
+from ..admission.scheduler import Scheduler
 from ..catalog.archiving import ArchiveSettings
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
@@ -83,6 +84,7 @@ class Gateway:
         self.directory = directory
         self.versions = ShardVersions()
         self.sessions = Sessions()
+        self.admission = Scheduler()
         self.server: ServerControl | None = None
         """The server that serves the database, if one does."""
         self.databases: Databases | None = None
@@ -168,12 +170,14 @@ class Gateway:
         self.shard_files = ShardFiles(self.directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)
         duck.execute(instance, f"SET GLOBAL temp_directory = {quote_string(str(self.scratch.path))}")
+        self.threads = duck.thread_count(instance)
 
     def replace_instance(self) -> None:
         """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
         threads, _ = duck.options_of(self.instance_in_any_state)
         self._use(instance := open_instance(threads, self.transactions.memory.setting))
         restore_settings(instance, self.global_settings)
+        self.threads = duck.thread_count(instance)
         if self.own_settings:
             user_catalog.show_settings(instance, self.own_settings)
         self.names_epoch = object()

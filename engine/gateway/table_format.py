@@ -35,11 +35,11 @@ def allows_bare_shards(gateway: Gateway) -> bool:
     return not outdated_nodes(gateway)
 
 
-def check_upgraded(gateway: Gateway, verb: str = "rewrite") -> None:
-    """Raise OperationalError (55000) if a node may be outdated. verb: what is to be done to tables."""
+def check_upgraded(gateway: Gateway, verb: str = "rewrite", objects: str = "tables") -> None:
+    """Raise OperationalError (55000) if a node may be outdated. The other arguments say what was refused."""
     if nodes := outdated_nodes(gateway):
         raise OperationalError(
-            f"cannot {verb} tables until all nodes are upgraded",
+            f"cannot {verb} {objects} until all nodes are upgraded",
             sqlstate="55000",
             detail=f"These nodes run an earlier version or have not reported theirs: {', '.join(nodes)}.",
             hint="Upgrade and start these nodes, or remove them from the cluster.",

@@ -193,9 +193,29 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
     Metric(
         "duckraft_sessions",
         MetricKind.GAUGE,
-        "Open sessions: `active`, `waiting`, `idle`, `idle in transaction`, `failed in transaction`.",
+        "Open sessions: `active`, `queued`, `waiting`, `idle`, `idle in transaction`, `failed in transaction`.",
         _sessions,
         ("state",),
+    ),
+    Metric(
+        "duckraft_admission_scans",
+        MetricKind.GAUGE,
+        "Scans that are `running` or `queued` on this node.",
+        lambda gateway: list(zip([("running",), ("queued",)], gateway.admission.counts(), strict=True)),
+        ("state",),
+    ),
+    Metric(
+        "duckraft_admissions_total",
+        MetricKind.COUNTER,
+        "Scans whose start was `immediate` or `delayed`, or that were `canceled` in the queue or `rejected` by it.",
+        lambda gateway: [((outcome,), count) for outcome, count in gateway.admission.outcomes.items()],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_admission_wait_seconds_total",
+        MetricKind.COUNTER,
+        "Time that scans have spent in the admission queue.",
+        lambda gateway: alone(gateway.admission.waited_s),
     ),
     Metric(
         "duckraft_open_transactions",

@@ -86,6 +86,8 @@ class Context:
     """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
+    may_queue = False
+    """The session sets this until its statement has passed admission control (`admission.py`)."""
     group_ddl: GroupDdl | None = None
     """Set by the coordinator while DDL that affects distributed tables runs."""
     translated: Translated | None = None

@@ -27,6 +27,7 @@ from ..system_tables.protection import check_target
 from ..types import Column, Parameters
 from . import (
     administering,
+    admission,
     derived_tables,
     fencing,
     last_value,
@@ -93,6 +94,8 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
             return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
         statement = fragments.recognized(context, statement)
     outer = context.begun
+    if outer is not None:
+        admission.enter_nested(context, outer[1])
     try:
         while True:
             try:
@@ -404,6 +407,7 @@ def _run_anew(context: Context, statement: Statement, parameters: Parameters) ->
             statement, is_hidden = spelled, False
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
+    admission.admit(context, statement)
     with permission.auditing(context, statement):
         result = _run_unknown(context, statement, parameters, is_hidden=is_hidden)
     if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_hidden:
@@ -443,6 +447,7 @@ def _run_known(context: Context, statement: Statement, parameters: Parameters) -
             result = point.run_serial(context, statement, lambda keyed: _run_anew(context, keyed, parameters))
         if result is not None:
             return result
+    admission.admit(context, statement)
     if (result := small_writes.run_small(context, sql, parameters)) is None:
         _spill(context)
         result = queries.run_routed(context, sql, parameters)

@@ -60,6 +60,8 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
         _keep_global(
             gateway, name, None if verb == "RESET" else given_value(connections.gateway, written, lexemes)
         )
+    if name == "threads":
+        gateway.threads = duck.thread_count(connections.gateway)
     if scope == "VARIABLE" and verb == "SET":
         _repeat_variable(connections, name)
     elif (

@@ -20,6 +20,7 @@ from ..access import closed_files
 from ..access.audit import AuditLog
 from ..access.rights import Right
 from ..access.roles import PUBLIC, RELATION, Access, Role
+from ..admission.policy import Quota
 from ..catalog.model import Catalog
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..lazy import dataclass
@@ -50,6 +51,7 @@ class _Limits:
 
     statement_s: float | None
     writes: bool
+    quota: Quota
 
 
 class Guarded(Protocol):
@@ -231,6 +233,10 @@ class AccessControl:
         """How long a client's statements may run at most, whatever its session sets; None for any time."""
         return self._limits_of(client).statement_s
 
+    def quota(self, client: Client) -> Quota:
+        """Return the PRIORITY and the CONCURRENCY LIMIT of a client's scans."""
+        return self._limits_of(client).quota
+
     def _limits_of(self, client: Client) -> _Limits:
         """Computed once for each version of the roles: every statement asks."""
         rules, (known, limits) = self.rules, self._limits
@@ -241,7 +247,10 @@ class AccessControl:
             relations = (one for one in (*rules.grants, *rules.owners) if one[0] == RELATION)
             writes = any(rules.may_write(client.user, one) for one in relations)
             writes = writes or rules.may(client.user, Right.DEFINE)
-            found = limits[client.user] = _Limits(None if limit_ms is None else limit_ms / 1000, writes)
+            quota = Quota(rules.priority(client.user).value, rules.concurrency_limit(client.user))
+            found = limits[client.user] = _Limits(
+                None if limit_ms is None else limit_ms / 1000, writes, quota
+            )
         return found
 
     def keep_files_out(self) -> None:

@@ -160,6 +160,8 @@ def session_state(member: Member, *, waits: bool) -> str:
     """What a session is doing. waits: for a lock."""
     if waits:
         return "waiting"
+    if (running := member.running) is not None and running.is_queued:
+        return "queued"
     if member.is_running:
         return "active"
     transaction = member.transaction

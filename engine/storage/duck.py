@@ -150,6 +150,11 @@ def options_of(instance: Connection) -> tuple[int | None, str | None]:
     return _options[instance]
 
 
+def thread_count(connection: Connection) -> int:
+    """Return how many threads the instance of a connection may use. Raises errors.Error."""
+    return int(rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
+
+
 def cursor(instance: Connection) -> Connection:
     """Open a connection. Raises errors.Error, also if a restart has closed the instance."""
     return guarded(instance.cursor)

@@ -47,6 +47,19 @@ class _State(Enum):
     OVER = 3
 
 
+class Slot(Protocol):
+    """A slot is the share of the node that admission control has given to a statement. No method waits or raises."""
+
+    def pause(self) -> None:
+        """Let other statements use the slot while this one waits for a lock or its client."""
+
+    def resume(self) -> None:
+        """Take the slot back."""
+
+    def release(self, duration_s: float) -> None:
+        """Give the slot up, and report how long the statement has worked."""
+
+
 class Running:
     """One running statement. Used by the thread of its session, but for `cancel` and `expire`.
 
@@ -63,6 +76,7 @@ class Running:
         "_holds",
         "_lock",
         "_noticed_cpu_s",
+        "_queued_s",
         "_state",
         "_token",
         "_waited_s",
@@ -71,8 +85,10 @@ class Running:
         "_worked_s",
         "began_s",
         "interrupt",
+        "is_queued",
         "left_at",
         "on_end",
+        "slot",
         "was_decided",
     )
 
@@ -96,6 +112,9 @@ class Running:
         """When the last call of its session has ended (`time.monotonic`)."""
         self._worked_s = 0.0
         self._waited_s = 0.0
+        self._queued_s = 0.0
+        self.is_queued = False
+        self.slot: Slot | None = None
         self.on_end: Callable[[float, float], None] | None = None
         """Told once that it is over: for how many seconds calls of its session have worked on it, and for how many of
         these it has waited for what others have."""
@@ -136,6 +155,8 @@ class Running:
         self._entered_at = time.monotonic()
         self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
         self._busy = True
+        if (slot := self.slot) is not None:
+            slot.resume()
         try:
             self.check()
         except QueryCanceledError:
@@ -147,6 +168,8 @@ class Running:
         self.left_at = time.monotonic()
         self._worked_s += self.left_at - self._entered_at
         self._busy = False
+        if (slot := self.slot) is not None:
+            slot.pause()
         if self._token is not None:
             _current.reset(self._token)
             self._token = None
@@ -155,12 +178,15 @@ class Running:
         """It is over: nothing of it can hit what comes after."""
         with self._lock:
             self._state, self._noticed_cpu_s = _State.OVER, None
+            slot, self.slot = self.slot, None
         if self._watched:
             watchdog.forget(self)
         on_end, self.on_end = self.on_end, None
+        worked_s = self._worked_s + (time.monotonic() - self._entered_at if self._busy else 0.0)
+        if slot is not None:
+            slot.release(worked_s - self._waited_s)
         if on_end is not None:
-            unfinished_s = time.monotonic() - self._entered_at if self._busy else 0.0
-            on_end(self._worked_s + unfinished_s, self._waited_s)
+            on_end(worked_s, self._waited_s - self._queued_s)
 
     def cancel(self) -> None:
         """Make it raise QueryCanceledError as soon as it can. May be called from any thread, at any time."""
@@ -246,6 +272,8 @@ class Running:
         with self._lock:
             before, self._wake = self._wake, wake
         begun_at = time.monotonic()
+        if (slot := self.slot) is not None:
+            slot.pause()
         try:
             self.check()
             yield
@@ -253,6 +281,20 @@ class Running:
             with self._lock:
                 self._wake = before
                 self._waited_s += time.monotonic() - begun_at
+            if self._busy and (slot := self.slot) is not None:
+                slot.resume()
+
+    @contextmanager
+    def queued(self, wake: Callable[[], None]) -> Iterator[None]:
+        """The statement waits for a slot inside, as in `woken_by_stop`. That is not reported as a lock wait."""
+        before_s, self.is_queued = self._waited_s, True
+        try:
+            with self.woken_by_stop(wake):
+                yield
+        finally:
+            self.is_queued = False
+            self._queued_s += self._waited_s - before_s
+            self.began_s = time.monotonic()  # It cannot be blamed for the memory that was used meanwhile.
 
     def notice(self) -> None:
         """It has learned that it must stop, by `check` or because DuckDB was interrupted."""

@@ -27,6 +27,8 @@ def _users(gateway: Gateway) -> Sequence[Row]:
             sorted(role.system),
             [f"{name}={value}" for name, value in sorted(role.settings.items())],
             role.statement_limit_ms,
+            role.concurrency_limit,
+            None if role.priority is None else role.priority.name.lower(),
         )
         for _, role in sorted(roles.items())
     ]
@@ -85,6 +87,8 @@ TABLES = (
             Shown("system_rights", "VARCHAR[]", "privileges granted `ON SYSTEM`"),
             Shown("settings", "VARCHAR[]", "session defaults, as `name=value`"),
             Shown("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
+            Shown("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
+            Shown("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
         ),
         _users,
     ),

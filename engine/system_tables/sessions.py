@@ -22,7 +22,7 @@ _COLUMNS = (
     Shown(
         "state",
         "VARCHAR",
-        "`active`, `waiting` for a lock, `idle in transaction`, `failed in transaction`, `idle`",
+        "`active`, `queued` for a slot, `waiting` for a lock, `idle in transaction`, `failed in transaction`, `idle`",
     ),
     Shown("transaction", "VARCHAR", "open transaction, if any"),
     Shown("opened_at", "TIMESTAMPTZ", "session start time"),

@@ -20,7 +20,12 @@ _SHARD_COLUMNS = 19
 """What the bar of a shard takes."""
 _BAR_CHARS = 8
 _AGE_CHARS = 7
-_STATES = {"waiting": "yellow", "failed in transaction": "red", "idle in transaction": "magenta"}
+_STATES = {
+    "queued": "yellow",
+    "waiting": "yellow",
+    "failed in transaction": "red",
+    "idle in transaction": "magenta",
+}
 
 
 def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> RenderableType:

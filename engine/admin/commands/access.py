@@ -12,7 +12,7 @@ from ..command import Command
 _GROUP = "Users and privileges"
 _OPTIONS = (
     "[PASSWORD 'text'] [LOGIN | NOLOGIN] [SUPERUSER | NOSUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
-    " [STATEMENT LIMIT 'duration']"
+    " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY {LOW | NORMAL | HIGH}]"
 )
 _TABLE_RIGHTS = " | ".join(TableRight)
 _SYSTEM_RIGHTS = " | ".join(Right)

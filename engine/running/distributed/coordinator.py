@@ -21,6 +21,7 @@ from ...sql.several import restarts_identity
 from ...sql.statement import Statement
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
+from ..admission import admit
 from ..context import Context
 from ..defining import ddl
 from ..defining.drawn_columns import drawn_column
@@ -97,6 +98,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
     if not found:
         return None
     context.connections.transactions.check_usable()
+    admit(context, statement)
     statement = statement.in_words(written_out(context.gateway, statement.text))
     transactions = context.connections.transactions
     if _locks_tables_here(context) and not transactions.open().isolation.sees_anew:
@@ -134,6 +136,7 @@ def _write(
 ) -> Result:
     transactions, sessions = context.connections.transactions, sessions_of(context)
     transactions.check_usable()
+    admit(context, statement)
     if is_fed(context, statement, footprint):
         return run_fed(context, statement, parameters)
     if not can_coordinate(context, statement, footprint):  # The primary or the schema has just changed.
