@@ -33,6 +33,7 @@ from . import (
     options,
     output,
     overhead,
+    overload,
     partitions,
     pgbench,
     point,
@@ -83,6 +84,7 @@ main.add_command(subscribe.subscribe)
 main.add_command(views.views)
 main.add_command(oltp.oltp)
 main.add_command(operations.operations)
+main.add_command(overload.overload_command)
 main.add_command(upgrade.upgrade)
 main.add_command(analytics.dashboard)
 
