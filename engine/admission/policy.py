@@ -196,9 +196,13 @@ class Policy:
         return limit is None or sum(one.role == role for one in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
+        if (
+            scan.lane == CHEAP
+        ):  # These spend about half of their time waiting for the interpreter or a hand-off.
+            return 2 * scan.slots
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:
         holders = [one for one in self.running if one.lane <= scan.lane and now < one.lease_ends_at]
         roles = {one.role for one in holders if one.lane == scan.lane}
-        return not roles or len(holders) < self._slots(scan, now) * (1 if scan.role in roles else 2)
+        return not roles or len(holders) < self._slots(scan, now) + (0 if scan.role in roles else scan.slots)
