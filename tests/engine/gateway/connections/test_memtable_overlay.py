@@ -15,10 +15,10 @@ from tests.configurations.groups import with_groups
 pytestmark = pytest.mark.sql
 
 TABLES = {
-    "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, name TEXT, tags INT[])": " SHARD BY HASH (id)",
+    "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, name TEXT, share FLOAT)": " SHARD BY HASH (id)",
     "CREATE TABLE log (tenant INT, line TEXT)": " SHARD BY HASH (tenant)",
     "CREATE VIEW totals AS SELECT tenant, count(*) AS n FROM t GROUP BY ALL": "",
-    "INSERT INTO t SELECT i, i % 3, 'old', [i] FROM range(100) AS r(i)": "",
+    "INSERT INTO t SELECT i, i % 3, 'old', i FROM range(100) AS r(i)": "",
 }
 QUERIES = [
     "SELECT * FROM t ORDER BY id",
