@@ -8,7 +8,8 @@ DuckDB cannot preempt a query, so three rules keep long scans from blocking the 
 - A slot is a *lease*. A scan that takes much longer than expected is *overdue*, and keeps running without a slot.
   Leases grow exponentially with the number of overdue scans, so that number grows only logarithmically with time.
 
-Only a role's concurrency limit can therefore delay a scan indefinitely.
+Only a role's concurrency limit can therefore delay a scan indefinitely. The scans beyond it are *held* in arrival order
+before they enter a lane, because the role's cheap scans would otherwise always use up its limit.
 """
 
 from __future__ import annotations
@@ -53,6 +54,7 @@ class Scan:
     quota: Quota
     lane: int = UNKNOWN
     lease_ends_at: float = math.inf
+    is_held: bool = False
     is_finished: bool = False
     paused_at: float = math.inf
     """The scan's thread sets this, without a lock, when the scan begins to wait for a lock or its client."""
@@ -99,8 +101,7 @@ class Policy:
         self.running: set[Scan] = set()
         self.queued: Counter[str] = Counter()
         """This counts the waiting scans of each role that has any."""
-        self._quotas: dict[str, Quota] = {}
-        """The latest scan of a role sets the quota for all of its waiting scans."""
+        self._held: dict[str, deque[Scan]] = {}
         self._lanes = [_Lane() for _ in range(len(LANE_BOUNDS_S) + 2)]
         self._estimates_s: dict[Hashable, float] = {}
         self._reserved_until = -math.inf
@@ -116,25 +117,25 @@ class Policy:
     def enqueue(self, scan: Scan) -> None:
         """Add a new scan to the queue, from which `dispatch` starts it."""
         self.queued[scan.role] += 1
-        self._quotas[scan.role] = scan.quota
-        scan.lane = self._lane_of(scan)
-        self._lanes[scan.lane].add(scan)
+        scan.is_held = True
+        self._held.setdefault(scan.role, deque()).append(scan)
 
     def withdraw(self, scan: Scan) -> None:
         """Remove a waiting scan from the queue."""
-        self._lanes[scan.lane].remove(scan)
+        (self._held[scan.role] if scan.is_held else self._lanes[scan.lane]).remove(scan)
         self.queued[scan.role] -= 1
         if not self.queued[scan.role]:
-            del self.queued[scan.role], self._quotas[scan.role]
+            del self.queued[scan.role]
 
     def dispatch(self, now: float) -> list[Scan]:
         """Start and return the waiting scans that may run now."""
         self._expire(now)
+        self._release_held()
         started = []
         for lane in self._lanes:
             while lane.waiting and (scan := self._next(lane)) is not None and self._has_slot(scan, now):
                 cost_s = self._estimates_s.get(scan.shape, LANE_BOUNDS_S[0])
-                lane.charge(scan, cost_s / self._quotas[scan.role].weight)
+                lane.charge(scan, cost_s / scan.quota.weight)
                 self.withdraw(scan)
                 self.start(scan, now)
                 started.append(scan)
@@ -180,10 +181,19 @@ class Policy:
             elif scan.lease_ends_at <= now and scan.shape not in self._estimates_s:
                 self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])  # It is not cheap, whenever it may end.
 
+    def _release_held(self) -> None:
+        for role, held in list(self._held.items()):
+            while held and self._is_below_limit(role):
+                scan = held.popleft()
+                scan.is_held, scan.lane = False, self._lane_of(scan)
+                self._lanes[scan.lane].add(scan)
+            if not held:
+                del self._held[role]
+
     def _next(self, lane: _Lane) -> Scan | None:
         """Return the scan whose turn it is, after moving on those whose shapes have turned out to be slower."""
-        while roles := [role for role in lane.waiting if self._is_below_limit(role)]:
-            scan = lane.first_of(min(roles, key=lane.turns.__getitem__))
+        while lane.waiting:
+            scan = lane.first_of(min(lane.waiting, key=lane.turns.__getitem__))
             if (slower := self._lane_of(scan)) <= scan.lane:
                 return scan
             lane.remove(scan)
@@ -192,8 +202,10 @@ class Policy:
         return None
 
     def _is_below_limit(self, role: str) -> bool:
-        limit = self._quotas[role].limit
-        return limit is None or sum(one.role == role for one in self.running) < limit
+        held = self._held[role]
+        limit = held[-1].quota.limit  # The latest scan knows the current limit.
+        in_lanes = self.queued[role] - len(held)
+        return limit is None or in_lanes + sum(one.role == role for one in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
         if (

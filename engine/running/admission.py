@@ -7,10 +7,9 @@ statements, fragments and internal sessions never queue, so no statement waits b
 from __future__ import annotations
 
 import math
-import re
 from functools import partial
 
-from ..admission.policy import Scan
+from ..admission.policy import MAX_SHAPES, Scan
 from ..catalog.model import Table
 from ..gateway.gateway import Gateway
 from ..lazy import regex
@@ -34,7 +33,7 @@ _MAY_SCAN = _LOADS | {
     *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN, StatementKind.COPY_TO),
     *(StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
 }
-_HAS_SOURCE = re.compile(r"(?i)\b(?:from|update|using|table|copy|pivot|unpivot|summarize)\b")
+_HAS_SOURCE = regex(r"(?i)\b(?:from|update|using|table|copy|pivot|unpivot|summarize)\b")
 _SYSTEM_PREFIXES = (
     HANDED_IN,
     "duckraft",
@@ -46,17 +45,25 @@ _SYSTEM_PREFIXES = (
     "sqlite_",
 )
 _VARYING = regex(r"""(?s)("[^"]*"|\$\d+)|('[^']*'|\b\d[\d.]*)|--[^\n]*|/\*.*?\*/""")
+_MIN_SLOTS = 2
 _MAX_KEYS = 256
-_MAX_SHAPES = 4096
-_MAX_LOAD_CHARS = 2048
-_INSERTS_VALUES = re.compile(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
+_HEAD_CHARS = 2048
+_INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
 
 
-class _Shapes:
-    """This caches `_spread` by the hash of a statement's shape, for one version of the catalog."""
+class _Spreads:
+    """This caches `_spread` by the version of the catalog and the hash of a statement's shape."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        self.spreads: dict[tuple[int, int], int] = {}
+        self._known: dict[tuple[int, int], int] = {}
+
+    def get(self, context: Context, statement: Statement, shape: int) -> int:
+        key = context.gateway.catalog.version, shape
+        if (spread := self._known.get(key)) is None:
+            if len(self._known) >= MAX_SHAPES:
+                self._known.clear()
+            spread = self._known[key] = _spread(context, statement)
+        return spread
 
 
 def _is_internal(context: Context) -> bool:
@@ -79,28 +86,26 @@ def admit(context: Context, statement: Statement) -> None:
     Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
     """
     sql, gateway = statement.written, context.gateway
-    if not context.may_queue or _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _MAX_LOAD_CHARS):
-        context.may_queue = False
-        return
-    if not _HAS_SOURCE.search(sql) or (running := interruption.current()) is None:
+    if not context.may_queue or (_may_execute(sql) and statement.kind is StatementKind.PREPARED):
         return
     context.may_queue = False
-    catalog, spreads, shape = (
-        gateway.catalog,
-        gateway.shared(_Shapes).spreads,
-        hash((gateway.name, _shape(sql))),
-    )
-    if (spread := spreads.get((catalog.version, shape))) is None:
-        if len(spreads) >= _MAX_SHAPES:
-            spreads.clear()
-        spread = spreads[catalog.version, shape] = _spread(context, statement)
-    if spread:
-        context.connections.transactions.check_usable()
-        client = context.client
-        scan = Scan(client.identity, shape, gateway.threads * spread, gateway.access.quota(client))
-        gateway.admission.admit(running, scan, partial(_may_block_others, context))
-        if gateway.catalog.version != catalog.version or gateway.catalog.access is not catalog.access:
-            raise MovedError  # Its tables or privileges may have changed while it waited.
+    if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
+        return
+    catalog, shape = gateway.catalog, hash((gateway.name, _shape(sql)))
+    spread = gateway.shared(_Spreads).get(context, statement, shape)
+    if not spread or (running := interruption.current()) is None:
+        return
+    context.connections.transactions.check_usable()
+    slots = max(gateway.threads, _MIN_SLOTS) * spread
+    scan = Scan(context.client.identity, shape, slots, gateway.access.quota(context.client))
+    gateway.admission.admit(running, scan, partial(_may_block_others, context))
+    if gateway.catalog.version != catalog.version:
+        raise MovedError  # Its tables or privileges may have changed while it waited.
+
+
+def _may_execute(sql: str) -> bool:
+    """Return whether a text may be an EXECUTE. Classifying every text would slow the fast paths down."""
+    return "execute" in sql[:_HEAD_CHARS].lower()
 
 
 def _shape(sql: str) -> str:
@@ -110,7 +115,10 @@ def _shape(sql: str) -> str:
 
 
 def _spread(context: Context, statement: Statement) -> int:
-    """Return 0 if a statement is no scan, the number of its table's groups if it needs one of them, and otherwise 1."""
+    """Return how many statements of this shape can run without competing for threads, or 0 if they are no scans.
+
+    That is 1, unless each of them needs only one of the replication groups of a distributed table.
+    """
     kind = statement.kind
     if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze):
         return 0
@@ -158,4 +166,4 @@ def _may_block_others(context: Context) -> bool:
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
     if transaction.defines or (groups is not None and (groups.changed or (groups.begun and is_serializable))):
         return True
-    return bool(transaction.locked) and gateway.transactions.locks.has_waiters
+    return gateway.transactions.locks.is_waited_for(transaction.session)

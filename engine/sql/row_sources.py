@@ -26,7 +26,7 @@ _ENDS_WHERE = (
     "FOR",
     "RETURNING",
 )
-_ENDS_FROM = frozenset({"WHERE", "SELECT", "VALUES", "SET", *_ENDS_WHERE})
+_ENDS_FROM = frozenset({"WHERE", "WITH", "SELECT", "VALUES", "SET", *_ENDS_WHERE})
 
 
 def row_sources(reader: Reader) -> list[tuple[str, ...]]:
@@ -49,7 +49,7 @@ def row_sources(reader: Reader) -> list[tuple[str, ...]]:
             is_expected = False
             if reader.lexemes[at].kind is Kind.STRING:
                 found.append((reader.lexemes[at].text.lower(),))
-            elif word != "WITH" and (name := name_at(reader.lexemes, at)) is not None:
+            elif (name := name_at(reader.lexemes, at)) is not None:
                 found.append(tuple(map(str.lower, name[0])))
     return found
 

@@ -265,6 +265,11 @@ class Locks:
         """Whether any request is waiting."""
         return self._table.has_waiters
 
+    def is_waited_for(self, session: str) -> bool:
+        """Return whether another session waits for a resource on which this one holds a lock."""
+        with self._mutex:
+            return self._table.is_waited_for(session)
+
     def snapshot(self) -> list[LockInfo]:
         """Every lock that is held or waited for."""
         with self._mutex:
