@@ -148,7 +148,7 @@ OF_ALL: tuple[AlertRule, ...] = (
     ),
     AlertRule(
         "long_statement",
-        "(SELECT max(epoch(now() - statement_at)) FROM duckraft.all_sessions WHERE state = 'active'"
+        "(SELECT max(epoch(now() - statement_at)) FROM duckraft.all_sessions WHERE state IN ('active', 'queued')"
         " AND NOT regexp_matches(statement, '(?i)^\\W*subscribe')) > 900",
         1 * _MIN,
         Level.WARNING,

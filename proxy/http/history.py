@@ -5,12 +5,13 @@ Promises: a fixed number of points, whether anybody looks or not, so that whoeve
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from typing import TYPE_CHECKING
 
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.monitoring.figures import Figures
 from duckraft.engine.monitoring.shapes import Shape
+from duckraft.engine.services.sessions import session_state
 
 if TYPE_CHECKING:
     from duckraft.engine.gateway.gateway import Gateway
@@ -26,7 +27,7 @@ _ALL = Shape("", "", "")
 class Point:
     """What happened in one step. at: its end, in seconds since 1970. median_s, p95_s: None if there were no statements.
 
-    running: statements that ran at the end.
+    running: statements that ran at the end. queued: those that waited for a slot then.
     """
 
     at: float
@@ -35,6 +36,7 @@ class Point:
     median_s: float | None
     p95_s: float | None
     running: int
+    queued: int = 0
 
 
 class History:
@@ -59,17 +61,19 @@ class History:
             self._points.append(self._point(now, now - before[0], since(total, before[1])))
 
     def _point(self, now: float, length_s: float, step: Figures) -> Point:
+        states = Counter(
+            session_state(member, waits=False)
+            for member in self._gateway.sessions.members()
+            if not looks_at_rules(member.client.application, member.client.address)
+        )
         return Point(
             at=now,
             statements_per_s=step.calls / length_s,
             errors_per_s=step.errors / length_s,
             median_s=step.percentile_s(50) if step.calls else None,
             p95_s=step.percentile_s(95) if step.calls else None,
-            running=sum(
-                member.is_running
-                for member in self._gateway.sessions.members()
-                if not looks_at_rules(member.client.application, member.client.address)
-            ),
+            running=states["active"],
+            queued=states["queued"],
         )
 
 

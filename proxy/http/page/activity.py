@@ -22,6 +22,7 @@ _DEEPEST = 10
 def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
     """The sessions that do something or keep a transaction open, the one that has done so for longest first.
 
+    Queued sessions come last, so that they do not hide the statements that they wait for.
     may_operate: with buttons that stop them.
     """
     busy = [
@@ -31,7 +32,7 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
         and session.statement_at is not None
         and not looks_at_rules(session.application, session.address)
     ]
-    busy.sort(key=lambda one: one[1].statement_at or one[1].opened_at)
+    busy.sort(key=lambda one: (one[1].state == "queued", one[1].statement_at or one[1].opened_at))
     if not busy:
         return element("p", "No running statements.", class_="none")
     waits = {
@@ -44,7 +45,20 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
         _session(snapshot, node, one, waits.get((node, one.session)), may_operate=may_operate)
         for node, one in busy[:_MOST]
     ]
-    return join((element("ul", *entries, class_="entries"), _more(len(busy))))
+    queue = _queue([one for _, one in busy], snapshot.taken_at)
+    return join((queue, element("ul", *entries, class_="entries"), _more(len(busy))))
+
+
+def _queue(sessions: Sequence[SessionInfo], now: float) -> Html | None:
+    """Return a summary of the admission queue, unless it is empty."""
+    waits_s = [since(one.statement_at, now) for one in sessions if one.state == "queued" and one.statement_at]
+    if not waits_s:
+        return None
+    return element(
+        "p",
+        f"{len(waits_s):,} queued by admission control, for up to {duration(max(waits_s))}.",
+        class_="none",
+    )
 
 
 def _once(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator[tuple[str, SessionInfo]]:
@@ -67,7 +81,7 @@ def _session(
 ) -> Html:
     who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
     state = one.state if wait is None else f"waiting for {wait.waits_for}"
-    is_odd = wait is not None or one.state.endswith("in transaction")
+    is_odd = wait is not None or one.state == "queued" or one.state.endswith("in transaction")
     is_here = node == snapshot.node
     ran_s = 0.0 if one.statement_at is None else since(one.statement_at, snapshot.taken_at)
     return element(

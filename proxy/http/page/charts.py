@@ -54,7 +54,11 @@ def charts(snapshot: Snapshot) -> Html:
                 is_logarithmic=True,
             ),
             _chart(
-                "Concurrent statements", "", points, Line("", "first", [point.running for point in points])
+                "Concurrent statements",
+                "",
+                points,
+                Line("running", "first", [point.running for point in points]),
+                Line("queued", "second", [point.queued for point in points]),
             ),
         )
     )

@@ -58,3 +58,13 @@ def test_the_looks_at_rules_of_alerts_are_nobodys_statements() -> None:
 
     assert "No running statements" in running(snapshot(sessions={"": [session(None)]}))
     assert "1 &gt; 5" in running(snapshot(sessions={"": [session("a:1")]}))
+
+
+def test_queued_statements_are_counted_and_do_not_hide_the_running_one() -> None:
+    sessions = [
+        SessionInfo(f"s{number}", "ada", "postgres", f"a:{number}", None, state, None, BEGUN, BEGUN, "FROM t")
+        for number, state in enumerate(["queued"] * 60 + ["active"])
+    ]
+    shown = running(snapshot(sessions={"n1": sessions}))
+    assert "60 queued by admission control" in shown
+    assert shown.index("s60 on n1") < shown.index('<span class="warning">queued</span>')
