@@ -133,7 +133,7 @@ class Policy:
         self._release_held()
         started = []
         for lane in self._lanes:
-            while lane.waiting and (scan := self._next(lane)) is not None and self._has_slot(scan, now):
+            while lane.waiting and (scan := self._next(lane, now)) is not None:
                 cost_s = self._estimates_s.get(scan.shape, LANE_BOUNDS_S[0])
                 lane.charge(scan, cost_s / scan.quota.weight)
                 self.withdraw(scan)
@@ -190,7 +190,22 @@ class Policy:
             if not held:
                 del self._held[role]
 
-    def _next(self, lane: _Lane) -> Scan | None:
+    def _next(self, lane: _Lane, now: float) -> Scan | None:
+        """Return the next scan of a lane that has a slot. A quiet role may overtake one of no higher priority."""
+        if (first := self._first(lane)) is None or self._has_slot(first, now):
+            return first
+        busy = {one.role for one in self.running if one.lane == first.lane}
+        if first.role not in busy:
+            return None
+        quiet = (
+            lane.first_of(role)
+            for role in sorted(lane.waiting, key=lane.turns.__getitem__)
+            if role not in busy
+        )
+        scan = next((one for one in quiet if one.quota.weight >= first.quota.weight), None)
+        return scan if scan is not None and self._has_slot(scan, now) else None
+
+    def _first(self, lane: _Lane) -> Scan | None:
         """Return the scan whose turn it is, after moving on those whose shapes have turned out to be slower."""
         while lane.waiting:
             scan = lane.first_of(min(lane.waiting, key=lane.turns.__getitem__))

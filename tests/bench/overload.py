@@ -175,7 +175,7 @@ def _isolation(connect, heavy, seconds):
     )
 
 
-def run(layouts=tuple(NODES), seconds=10.0):
+def run(layouts=tuple(NODES), seconds=8.0):
     """Measures each layout and prints the results."""
     for layout in layouts:
         with _deployed(layout) as (connect, port), connect("admin") as admin:
@@ -193,7 +193,7 @@ def run(layouts=tuple(NODES), seconds=10.0):
 @click.command("overload")
 @click.argument("layouts", nargs=-1, type=click.Choice(list(NODES)))
 @click.option(
-    "--seconds", default=10.0, show_default=True, type=click.FloatRange(min=1), help="Of the overload."
+    "--seconds", default=8.0, show_default=True, type=click.FloatRange(min=1), help="Of the overload."
 )
 def overload_command(layouts, seconds):
     """Point writes, logins, probes and dashboards on a node that has far more scans than threads."""

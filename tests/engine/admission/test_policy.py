@@ -138,7 +138,7 @@ def test_a_flood_runs_as_many_scans_as_there_are_slots():
     assert (len(model.running()), len(model.waiting())) == (2, 198)
 
 
-@pytest.mark.parametrize("late", [("a", "cheap", 0.01), ("b", "heavy", 0.3)])
+@pytest.mark.parametrize("late", [("a", "cheap", 0.01), ("b", "heavy", 0.3), ("b", "medium", 0.07)])
 def test_a_cheap_scan_or_another_role_passes_a_flood(late):
     model = Model(clients(30, "a", "heavy", 0.3)).run(1)
     model.clients.append(client := Client(*late))
