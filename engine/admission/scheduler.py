@@ -17,7 +17,7 @@ from .policy import Policy, Scan
 
 MAX_QUEUED, MAX_QUEUED_PER_ROLE = 1024, 512
 
-_TICK_S = 0.01
+_TICK_S = 0.02
 """While scans wait, the watchdog looks this often for slots whose lease or grace period has ended."""
 _RECHECK_S = 0.25
 

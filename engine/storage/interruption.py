@@ -76,7 +76,6 @@ class Running:
         "_holds",
         "_lock",
         "_noticed_cpu_s",
-        "_queued_s",
         "_state",
         "_token",
         "_waited_s",
@@ -112,7 +111,6 @@ class Running:
         """When the last call of its session has ended (`time.monotonic`)."""
         self._worked_s = 0.0
         self._waited_s = 0.0
-        self._queued_s = 0.0
         self.is_queued = False
         self.slot: Slot | None = None
         self.on_end: Callable[[float, float], None] | None = None
@@ -186,7 +184,7 @@ class Running:
         if slot is not None:
             slot.release(worked_s - self._waited_s)
         if on_end is not None:
-            on_end(worked_s, self._waited_s - self._queued_s)
+            on_end(worked_s, self._waited_s)
 
     def cancel(self) -> None:
         """Make it raise QueryCanceledError as soon as it can. May be called from any thread, at any time."""
@@ -286,14 +284,18 @@ class Running:
 
     @contextmanager
     def queued(self, wake: Callable[[], None]) -> Iterator[None]:
-        """The statement waits for a slot inside, as in `woken_by_stop`. That is not reported as a lock wait."""
+        """The statement waits for a slot inside, as in `woken_by_stop`.
+
+        The wait is not a part of its duration, or an overloaded node would log and profile every query as slow.
+        """
         before_s, self.is_queued = self._waited_s, True
         try:
             with self.woken_by_stop(wake):
                 yield
         finally:
             self.is_queued = False
-            self._queued_s += self._waited_s - before_s
+            self._worked_s -= self._waited_s - before_s
+            self._waited_s = before_s
             self.began_s = time.monotonic()  # It cannot be blamed for the memory that was used meanwhile.
 
     def notice(self) -> None:

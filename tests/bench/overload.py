@@ -153,8 +153,10 @@ def _responsiveness(connect, port, heavy, seconds):
         f": {errors[0]}" if errors else ""
     )
     for name, latencies_s in zip(probes, results, strict=True):
-        median_s = statistics.median(latencies_s)
-        yield f"{name}: median {median_s:.3f} s, slowest {max(latencies_s):.3f} s (goal {GOAL_S})"
+        yield (
+            f"{name}: slowest {max(latencies_s):.3f} s (goal {GOAL_S}), median {statistics.median(latencies_s):.3f} s,"
+            f" slowest after the initial burst {max(latencies_s[1:] or latencies_s):.3f} s"
+        )
 
 
 def _isolation(connect, heavy, seconds):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -219,6 +220,18 @@ def test_a_limit_holds_back_only_its_user_whose_privileges_are_checked_again(dat
         assert rows(session, SCAN) == [(10,)]
         session.execute("REVOKE SELECT ON t FROM ada")
     assert error.result(PATIENCE_S).sqlstate == "42501"
+
+
+@pytest.mark.timed
+def test_the_wait_is_not_a_part_of_the_duration():
+    running, reported = Running(lambda: None, timeout_s=0.2), []
+    running.on_end = lambda *seconds: reported.extend(seconds)
+    running.enter()
+    with running.queued((timed_out := threading.Event()).set):
+        assert timed_out.wait(PATIENCE_S)
+    running.leave()
+    running.end()
+    assert reported == [pytest.approx(0, abs=0.1), 0]
 
 
 def test_quotas_are_stored_listed_and_inherited(tmp_path):
