@@ -153,8 +153,10 @@ def _responsiveness(connect, port, heavy, seconds):
         f": {errors[0]}" if errors else ""
     )
     for name, latencies_s in zip(probes, results, strict=True):
-        median_s = statistics.median(latencies_s)
-        yield f"{name}: median {median_s:.3f} s, slowest {max(latencies_s):.3f} s (goal {GOAL_S})"
+        yield (
+            f"{name}: slowest {max(latencies_s):.3f} s (goal {GOAL_S}), median {statistics.median(latencies_s):.3f} s,"
+            f" slowest after the initial burst {max(latencies_s[1:] or latencies_s):.3f} s"
+        )
 
 
 def _isolation(connect, heavy, seconds):
@@ -175,7 +177,7 @@ def _isolation(connect, heavy, seconds):
     )
 
 
-def run(layouts=tuple(NODES), seconds=10.0):
+def run(layouts=tuple(NODES), seconds=8.0):
     """Measures each layout and prints the results."""
     for layout in layouts:
         with _deployed(layout) as (connect, port), connect("admin") as admin:
@@ -193,7 +195,7 @@ def run(layouts=tuple(NODES), seconds=10.0):
 @click.command("overload")
 @click.argument("layouts", nargs=-1, type=click.Choice(list(NODES)))
 @click.option(
-    "--seconds", default=10.0, show_default=True, type=click.FloatRange(min=1), help="Of the overload."
+    "--seconds", default=8.0, show_default=True, type=click.FloatRange(min=1), help="Of the overload."
 )
 def overload_command(layouts, seconds):
     """Point writes, logins, probes and dashboards on a node that has far more scans than threads."""
