@@ -53,18 +53,26 @@ class MalformedCatalogError(ValueError):
     """A JSON value is not a catalog. The message says which part of it, for the person who has to repair it."""
 
 
-def catalog_texts(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[str]:
-    """Yield what each encoder makes of `catalog_to_json`, without encoding an unchanged table again."""
+def catalog_pieces(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[tuple[bytes, ...]]:
+    """Yield what each encoder makes of `catalog_to_json`, without encoding an unchanged table again.
+
+    The text comes in pieces, because joining them would be most of the work.
+    """
     body = catalog_to_json(replace(catalog, tables={}))
     tables = [catalog.tables[key] for key in sorted(catalog.tables)]
     for encoder in encoders:
         for table in tables:
             if encoder not in table.encoded:
-                table.encoded[encoder] = encoder.encode(table_to_json(table))
-        join, texts = encoder.item_separator.join, {name: encoder.encode(one) for name, one in body.items()}
-        texts["tables"] = f"[{join([table.encoded[encoder] for table in tables])}]"
-        names = sorted(texts) if encoder.sort_keys else texts
-        yield "{" + join(f'"{name}"{encoder.key_separator}{texts[name]}' for name in names) + "}"
+                table.encoded[encoder] = encoder.encode(table_to_json(table)).encode()
+        separator, pieces = encoder.item_separator.encode(), list[bytes]()
+        for name in sorted(body) if encoder.sort_keys else body:
+            pieces += [separator if pieces else b"{", f'"{name}"{encoder.key_separator}'.encode()]
+            if name == "tables":
+                listed = [piece for table in tables for piece in (separator, table.encoded[encoder])]
+                pieces += [b"[", *listed[1:], b"]"]
+            else:
+                pieces.append(encoder.encode(body[name]).encode())
+        yield (*pieces, b"}")
 
 
 def catalog_to_json(catalog: Catalog) -> dict[str, Any]:

@@ -50,8 +50,8 @@ class Shape:
     """
 
     columns: tuple[Column, ...]
-    primary_key: tuple[str, ...]
-    keys: tuple[tuple[str, ...], ...]
+    primary_key: tuple[str, ...] = ()
+    keys: tuple[tuple[str, ...], ...] = ()
     foreign_keys: tuple[ForeignKey, ...] = ()
     generated: tuple[str, ...] = ()
     collations: tuple[tuple[str, str], ...] = ()

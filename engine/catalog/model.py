@@ -145,7 +145,7 @@ class Table:
     has_bare_shards: bool = False
     """Whether its shards have no DuckDB keys or indexes, and get none. Tables of earlier releases may have some."""
     sort_key: SortKey = ()
-    encoded: dict[object, str] = field(default_factory=dict, init=False, repr=False, compare=False)
+    encoded: dict[object, bytes] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Caches its JSON by encoder, because each DDL statement saves all tables."""
 
     @property
@@ -441,9 +441,9 @@ class Catalog:
 
     def listed_tables(self) -> Iterator[Table]:
         """All tables that users see, by name: those over groups, too."""
-        grouped = {key: one.table for key, one in self.grouped.items()}
-        found = {**{table.key: table for table in self.ready_tables()}, **grouped}
-        return (table for _, table in sorted(found.items()))
+        found = {key: table for key, table in self.tables.items() if table.state is TableState.READY}
+        found.update((key, one.table) for key, one in self.grouped.items())
+        return (found[key] for key in sorted(found))
 
     def linked_with(self, table: Table) -> list[Table]:
         """A table, and all to which foreign keys that duckraft keeps lead from it, in either direction."""

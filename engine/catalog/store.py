@@ -13,6 +13,7 @@ Leaves to others: which directories may become a database (`storage/directory.py
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -22,7 +23,7 @@ from ..errors import CatalogFileError, InternalError, OperationalError, invarian
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
 from .archiving import ArchiveSettings
-from .codec import MalformedCatalogError, catalog_from_json, catalog_texts
+from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces
 from .model import Catalog
 from .resharding import Resharding
 from .triggers import triggers_of
@@ -190,7 +191,7 @@ class NewerFormatError(ValueError):
 
 def encode(catalog: Catalog) -> bytes:
     """The bytes of a catalog file."""
-    return _enclosed(_format_of(catalog), *catalog_texts(catalog, _AS_STORED, _CANONICAL))
+    return _enclosed(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
 
 
 def _format_of(catalog: Catalog) -> int:
@@ -264,7 +265,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
     if not isinstance(outer, dict) or outer.keys() != {"checksum", "format", "catalog"}:
         raise MalformedCatalogError("it is JSON, but not a catalog")
     found, body = outer["format"], outer["catalog"]
-    if outer["checksum"] != _checksum(found, _CANONICAL.encode(body)):
+    if outer["checksum"] != _checksum(found, [_CANONICAL.encode(body).encode()]):
         raise MalformedCatalogError("its checksum is wrong")
     if type(found) is not int or found < 1:
         raise MalformedCatalogError(f"its format is {found!r}")
@@ -277,16 +278,19 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
 
 
 def _envelope(number: int, body: Any) -> bytes:
-    return _enclosed(number, _AS_STORED.encode(body), _CANONICAL.encode(body))
+    return _enclosed(number, [_AS_STORED.encode(body).encode()], [_CANONICAL.encode(body).encode()])
 
 
-def _enclosed(number: int, stored: str, canonical: str) -> bytes:
-    return f'{{"checksum": "{_checksum(number, canonical)}", "format": {number}, "catalog": {stored}}}\n'.encode()
+def _enclosed(number: int, stored: Iterable[bytes], canonical: Iterable[bytes]) -> bytes:
+    head = f'{{"checksum": "{_checksum(number, canonical)}", "format": {number}, "catalog": '
+    return b"".join([head.encode(), *stored, b"}\n"])
 
 
-def _checksum(number: Any, canonical: str) -> str:
+def _checksum(number: Any, canonical: Iterable[bytes]) -> str:
     """The checksum over the format and the catalog, independent of blanks and of the order of fields."""
     import hashlib  # Late: a database in memory needs no OpenSSL.
 
-    text = f"[{_CANONICAL.encode(number)},{canonical}]"
-    return "sha256:" + hashlib.sha256(text.encode()).hexdigest()
+    digest = hashlib.sha256(f"[{_CANONICAL.encode(number)},".encode())
+    for piece in (*canonical, b"]"):
+        digest.update(piece)
+    return f"sha256:{digest.hexdigest()}"

@@ -284,6 +284,8 @@ class Gateway:
 
     def has_schema(self, schema: str) -> bool:
         """Whether this database has a schema of this name."""
+        if schema == "main":
+            return True
         with self.asking(about_rows=False) as connection:
             found = duck.rows(
                 connection,

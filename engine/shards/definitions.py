@@ -52,10 +52,12 @@ def _place(table: Table, number: int = 0) -> list[str]:
 
 def text_of(connection: duck.Connection, table: Table) -> str | None:
     """The CREATE TABLE that would make it, as DuckDB writes it; None if no shard has it."""
-    found = duck.rows(
-        connection, f"SELECT sql FROM system.main.duckdb_tables() WHERE {OF_TABLE}", _place(table)
-    )
-    return found[0][0] if found else None
+    # DuckDB evaluates the condition for one table at a time, and lower() takes most of that time.
+    for condition in ("database_name = $1 AND table_name = $3 AND schema_name = $2", OF_TABLE):
+        query = f"SELECT sql FROM system.main.duckdb_tables() WHERE {condition}"
+        if found := duck.rows(connection, query, _place(table)):
+            return str(found[0][0])
+    return None
 
 
 def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:

@@ -2,41 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any
+from dataclasses import replace
 
 from ..catalog.definition import ForeignKey, Shape
 from ..catalog.model import Table
 from ..sql.names import check_spelling
 from ..storage import duck, shard
 from ..storage.table_info import generated_columns
-from ..types import Column, quote_identifier
+from ..types import Column
 from .definitions import OF_TABLE
+from .names import shard_table
 from .states import as_values, has_states
 
 
 def shape_on(connection: duck.Connection, table: Table) -> Shape:
-    """The columns and keys of a table on its first shard. Raises as `read_shape`."""
-    return read_shape(
-        connection, shard.alias(table.placements[0]), table.schema, table.name, is_bare=table.has_bare_shards
+    """Return the columns of a table on its first shard, and the keys that DuckDB enforces there."""
+    shape = read_columns(connection, shard_table(table, 0))
+    if table.has_bare_shards:
+        return shape
+    constraints = duck.rows(
+        connection,
+        "SELECT constraint_type, constraint_column_names, referenced_table, referenced_column_names"
+        f" FROM system.main.duckdb_constraints() WHERE {OF_TABLE}",
+        [shard.alias(table.placements[0]), table.schema, table.name],
     )
-
-
-def read_shape(
-    connection: duck.Connection, database: str, schema: str, name: str, *, is_bare: bool = False
-) -> Shape:
-    """The columns and keys that a table has in DuckDB. Raises NotSupportedError for names that are too much alike."""
-    table = ".".join(map(quote_identifier, (database, schema, name)))
-    described = duck.rows(connection, f"DESCRIBE {table}")
-    constraints: list[tuple[Any, ...]] = []
-    # A temporary or bare table has no foreign keys, and DESCRIBE marks the columns of the others. Looking into DuckDB's
-    # whole catalog takes longer than all the rest, the first time above all.
-    if (database != "temp" and not is_bare) or any(row[3] for row in described):
-        constraints = duck.rows(
-            connection,
-            "SELECT constraint_type, constraint_column_names, referenced_table, referenced_column_names"
-            f" FROM system.main.duckdb_constraints() WHERE {OF_TABLE}",
-            [database, schema, name],
-        )
     primary = next((tuple(names) for kind, names, _, _ in constraints if kind == "PRIMARY KEY"), ())
     keys = tuple(tuple(names) for kind, names, _, _ in constraints if kind in ("PRIMARY KEY", "UNIQUE"))
     foreign = tuple(
@@ -44,12 +33,16 @@ def read_shape(
         for kind, names, parent, parent_names in constraints
         if kind == "FOREIGN KEY"
     )
+    return replace(shape, primary_key=primary, keys=keys, foreign_keys=foreign)
+
+
+def read_columns(connection: duck.Connection, table: str) -> Shape:
+    """Return the shape of a DuckDB table without its keys. Raises NotSupportedError for names that are too similar."""
+    described = duck.rows(connection, f"DESCRIBE {table}")
     generated = tuple(generated_columns(connection, table, described))
     columns = tuple(Column(str(row[0]), str(row[1])) for row in described)
     for number, column in enumerate(columns):
         check_spelling(column.name, [other.name for other in columns[:number]])
     if has_states(columns):
-        return Shape(
-            as_values(connection, table, columns), primary, keys, foreign, generated, has_states=True
-        )
-    return Shape(columns, primary, keys, foreign, generated)
+        return Shape(as_values(connection, table, columns), generated=generated, has_states=True)
+    return Shape(columns, generated=generated)

@@ -15,11 +15,11 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...sharding import Strategy
 from ...sharding.keys import find_key_type
-from ...shards.shapes import read_shape
+from ...shards.shapes import read_columns
 from ...shards.states import pattern_of
 from ...sql.clauses import CreateTable
 from ...sql.collations import collations_in
-from ...sql.constraints import cut_foreign_keys, items_of
+from ...sql.constraints import cut_foreign_keys, items_of, unique_keys_in
 from ...sql.lexer import matching_parenthesis, significant
 from ...storage import duck
 from ...storage.settings import for_tables
@@ -56,7 +56,7 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
             connection, Composed(((f"CREATE OR REPLACE TEMP TABLE {_SCRATCH} ", None), *pieces)), parameters
         )
     try:
-        shape = read_shape(connection, "temp", "main", _SCRATCH)
+        shape = _with_keys(read_columns(connection, f"temp.main.{_SCRATCH}"), create.columns_sql)
         if shape.has_states:
             shape = replace(shape, pattern=pattern_of(connection, f"FROM temp.{_SCRATCH}"))
         if create.query is not None and any(column.type == "VARCHAR" for column in shape.columns):
@@ -64,6 +64,17 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
         return shape
     finally:
         duck.drop_table(connection, f"temp.{_SCRATCH}")
+
+
+def _with_keys(shape: Shape, columns_sql: str) -> Shape:
+    """Add the unique keys of a valid column list. `duckdb_constraints()` would visit every table of every shard."""
+    names = {column.name.lower(): column.name for column in shape.columns}
+    for item in items_of(significant(columns_sql)):
+        for clause in unique_keys_in(item):
+            key = tuple(names[name.lower()] for name in clause.columns)
+            primary_key = key if clause.is_primary else shape.primary_key
+            shape = replace(shape, primary_key=primary_key, keys=(*shape.keys, key))
+    return shape
 
 
 def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, int]) -> None:
