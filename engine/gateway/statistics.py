@@ -77,10 +77,10 @@ class ShardStatistics:
         """About how many bytes these rows take when they are moved, uncompressed."""
         return self.bytes_of(table, self.rows(table, shard))
 
-    def rough_bytes(self, table: Table, shard: int) -> int:
-        """Return an estimate like `bytes` that takes no query for each table. Unmeasured values count 8 bytes each."""
+    def rough_bytes(self, table: Table, rows: int) -> int:
+        """Return an estimate like `bytes_of` that needs no query. Unmeasured values count 8 bytes each."""
         _, width = self._widths.get(table.key, (0, 8 * len(table.columns)))
-        return round(self.rows(table, shard) * width)
+        return round(rows * width)
 
     def bytes_of(self, table: Table, rows: int) -> int:
         """As `bytes`, of so many rows: for who has counted them."""

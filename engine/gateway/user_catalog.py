@@ -13,6 +13,7 @@ Leaves to others: statements about one table (`listing.py`).
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from ..shards import elsewhere
 from ..shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
@@ -39,10 +40,13 @@ SEARCHED = "searched schemas"
 
 _ROW_COUNTS = f"{SCHEMA}.duckraft_row_counts()"
 """The macro with the row counts of distributed tables."""
-_IS_OURS = (
-    "(starts_with(database_name, 'duckraft_') OR (database_name = 'memory' AND (schema_name = 'duckraft'"
-    " OR starts_with(schema_name, 'duckraft_'))))"
+_NOT_OURS = (
+    "NOT starts_with(database_name, 'duckraft_')"
+    " AND NOT (database_name = 'memory' AND (schema_name = 'duckraft' OR starts_with(schema_name, 'duckraft_')))"
 )
+"""DuckDB skips a whole shard only for a conjunct that mentions nothing but `database_name`."""
+HOMES = f"{SCHEMA}.duckraft_homes()"
+"""This macro has a row for each of the user's tables: the shard that describes it, and its view at the gateway."""
 _MADE_BY_US = (
     "(database_name = 'temp' AND regexp_matches({0}, '^(__)?duckraft_')"
     f" OR database_name = 'memory' AND starts_with({{0}}, '{ROWS_PREFIX}'))"
@@ -56,26 +60,26 @@ _MOVED = (
 )
 
 
-def _of_tables(function: str, replaced: str = "", completed: str = "FROM stored") -> str:
+def _of_tables(homes: str, shards: str, function: str, replaced: str, completed: str = "FROM stored") -> str:
     """The rows of a function about tables: those of the user's tables come from one shard of each.
 
     completed: a query that adds what only the catalog has to these rows, which it reads as `stored`.
     """
     return f"""
-        WITH homes AS (FROM {SCHEMA}.duckraft_homes()), stored AS (
+        WITH homes AS (FROM {homes}), stored AS (
             SELECT l.* REPLACE ({_MOVED}{replaced})
-            FROM system.main.{function}() AS l JOIN homes AS h
+            FROM (FROM system.main.{function}() WHERE {shards}) AS l JOIN homes AS h
               ON l.database_name = h.home AND l.table_oid = h.home_oid
         )
         FROM ({completed})
         UNION ALL
-        SELECT * FROM system.main.{function}() WHERE NOT {_IS_OURS} AND NOT ({_MADE_BY_US.format("table_name")})
+        SELECT * FROM system.main.{function}() WHERE {_NOT_OURS} AND NOT ({_MADE_BY_US.format("table_name")})
           AND table_oid NOT IN (SELECT view_oid FROM homes)
     """
 
 
 def _without_ours(function: str) -> str:
-    return f"SELECT * FROM system.main.{function}() WHERE NOT {_IS_OURS}"
+    return f"SELECT * FROM system.main.{function}() WHERE {_NOT_OURS}"
 
 
 def _settings(values: Mapping[str, str]) -> str:
@@ -149,8 +153,28 @@ _ALL_CONSTRAINTS = f"""
 """
 
 
+def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
+    """Return the queries of the lists that depend on the user's tables, by the names of their macros.
+
+    homes: `HOMES`, or a copy that several lists share. shards: a condition on `database_name` that all homes meet.
+    """
+    listed = partial(_of_tables, homes, shards)
+    return {
+        "duckdb_tables": listed("duckdb_tables", f", h.estimated_size AS estimated_size{_WITH_KEYS}"),
+        "duckdb_columns": listed(
+            "duckdb_columns", f", {at_gateway_sql('l.column_default')} AS column_default"
+        ),
+        "duckdb_constraints": listed("duckdb_constraints", _IMPLIED_LAST, _ALL_CONSTRAINTS),
+        "duckdb_indexes": listed("duckdb_indexes", _UNIQUE_INDEX, _ALL_INDEXES),
+        "duckdb_views": f"""
+            SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
+            WHERE {_NOT_OURS} AND NOT ({_MADE_BY_US.format("view_name")})
+              AND view_oid NOT IN (SELECT view_oid FROM {homes})
+        """,
+    }
+
+
 FUNCTIONS = {
-    # One row for each table of the user: the shard that is looked at, and the view that the gateway has of it.
     "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
@@ -168,17 +192,7 @@ FUNCTIONS = {
         WINDOW same_table AS (PARTITION BY v.view_oid)
         QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid ASC) = 1
     """,
-    "duckdb_tables": _of_tables("duckdb_tables", f", h.estimated_size AS estimated_size{_WITH_KEYS}"),
-    "duckdb_columns": _of_tables(
-        "duckdb_columns", f", {at_gateway_sql('l.column_default')} AS column_default"
-    ),
-    "duckdb_constraints": _of_tables("duckdb_constraints", _IMPLIED_LAST, _ALL_CONSTRAINTS),
-    "duckdb_indexes": _of_tables("duckdb_indexes", _UNIQUE_INDEX, _ALL_INDEXES),
-    "duckdb_views": f"""
-        SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
-        WHERE NOT {_IS_OURS} AND NOT ({_MADE_BY_US.format("view_name")})
-          AND view_oid NOT IN (SELECT view_oid FROM {SCHEMA}.duckraft_homes())
-    """,
+    **table_lists(HOMES),
     "duckdb_databases": """
         SELECT * FROM system.main.duckdb_databases() WHERE NOT starts_with(database_name, 'duckraft_')
     """,
@@ -195,7 +209,7 @@ FUNCTIONS = {
     """,
     "duckdb_functions": f"""
         SELECT * FROM system.main.duckdb_functions()
-        WHERE (database_name IS NULL OR schema_name IS NULL OR NOT {_IS_OURS})
+        WHERE (database_name IS NULL OR schema_name IS NULL OR ({_NOT_OURS}))
     """,
     "duckdb_variables": "SELECT * FROM system.main.duckdb_variables() WHERE NOT starts_with(name, 'duckraft_')",
     "duckdb_prepared_statements": """

@@ -1,12 +1,16 @@
 """What is in the relations of `pg_catalog`, as queries over our own catalog.
 
-`SOURCES` are DuckDB's lists of what the user made, once each; `DEFINITIONS` follow from them and from one another in
+`sources` are DuckDB's lists of what the user made, once each; `DEFINITIONS` follow from them and from one another in
 this order. A name that PostgreSQL has is one of its relations, of which a query gives the columns that say something.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from ..gateway.user_catalog import SCHEMA as LISTS
+from ..gateway.user_catalog import table_lists
+from ..types import quote_string
 from .layout import SCHEMA as S
 
 DATABASE = f"{S}.database_name()"
@@ -45,44 +49,52 @@ _MANY = 200_000_000
 
 _MINE = "database_name = 'memory' AND NOT internal"
 
-SOURCES: Contents = {
-    "source_tables": f"FROM {LISTS}.duckdb_tables() WHERE {_MINE}",
-    "source_columns": f"""
-        SELECT c.*, coalesce(d.declared, c.data_type) AS told, q.sequence_schema, q.sequence_name,
-            coalesce(q.identity, '') AS identity
-        FROM (FROM {LISTS}.duckdb_columns() WHERE {_MINE}) AS c LEFT JOIN {S}.source_declared AS d
-            ON d.schema_name = lower(c.schema_name) AND d.table_name = lower(c.table_name)
-            AND d.column_name = lower(c.column_name)
-        LEFT JOIN {S}.source_numbered AS q ON q.schema_name = lower(c.schema_name)
-            AND q.table_name = lower(c.table_name) AND q.column_name = lower(c.column_name)
-    """,
-    "source_views": f"FROM {LISTS}.duckdb_views() WHERE {_MINE}",
-    "source_indexes": f"FROM {LISTS}.duckdb_indexes() WHERE database_name = 'memory'",
-    "source_sequences": f"FROM {LISTS}.duckdb_sequences() WHERE database_name = 'memory'",
-    "source_schemas": f"""
-        SELECT *, schema_name = 'main' AS is_home,
-            CASE WHEN is_home AND NOT bool_or(lower(schema_name) = '{HOME}') OVER () THEN '{HOME}' ELSE schema_name END
-                AS shown
-        FROM {LISTS}.duckdb_schemas() WHERE database_name = 'memory'
-    """,
-    "source_enums": f"FROM {LISTS}.duckdb_types() WHERE {_MINE} AND logical_type = 'ENUM'",
-    "source_constraints": f"""
-        SELECT c.* EXCLUDE (number, of_type) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
-                WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
-            {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_MANY} AS oid,
-            list_transform(c.constraint_column_indexes, lambda i: i + 1) AS keys,
-            coalesce(d.deferrable, false) AS deferrable, coalesce(d.deferred, false) AS deferred,
-            coalesce(d.on_delete, 'NO ACTION') AS on_delete, coalesce(d.on_update, 'NO ACTION') AS on_update
-        FROM (SELECT *, row_number() OVER (PARTITION BY table_oid ORDER BY constraint_index) AS number,
-                  row_number() OVER (PARTITION BY table_oid, constraint_type ORDER BY constraint_index) AS of_type
-              FROM {LISTS}.duckdb_constraints() WHERE database_name = 'memory' AND constraint_type <> 'NOT NULL') AS c
-        LEFT JOIN {S}.source_named AS n ON n.schema_name = lower(c.schema_name)
-            AND n.table_name = lower(c.table_name)
-            AND n.number = CASE n.among WHEN 'all' THEN c.number WHEN c.constraint_type THEN c.of_type END
-        LEFT JOIN {S}.source_foreign_keys AS d ON d.schema_name = lower(c.schema_name)
-            AND d.table_name = lower(c.table_name) AND d.constraint_name = c.constraint_name
-    """,
-}
+
+def sources(shards: Iterable[str]) -> Contents:
+    """Return the queries that copy DuckDB's lists. They read only these shards, which are those in `source_homes`."""
+    lists = table_lists(
+        f"{S}.source_homes", f"database_name IN ({', '.join(map(quote_string, ['', *shards]))})"
+    )
+    return {
+        "source_tables": f"SELECT * EXCLUDE (sql) FROM ({lists['duckdb_tables']}) WHERE {_MINE}",
+        "source_columns": f"""
+            SELECT c.*, coalesce(d.declared, c.data_type) AS told, q.sequence_schema, q.sequence_name,
+                coalesce(q.identity, '') AS identity
+            FROM (FROM ({lists["duckdb_columns"]}) WHERE {_MINE}) AS c LEFT JOIN {S}.source_declared AS d
+                ON d.schema_name = lower(c.schema_name) AND d.table_name = lower(c.table_name)
+                AND d.column_name = lower(c.column_name)
+            LEFT JOIN {S}.source_numbered AS q ON q.schema_name = lower(c.schema_name)
+                AND q.table_name = lower(c.table_name) AND q.column_name = lower(c.column_name)
+        """,
+        "source_views": f"FROM ({lists['duckdb_views']}) WHERE {_MINE}",
+        "source_indexes": f"FROM ({lists['duckdb_indexes']}) WHERE database_name = 'memory'",
+        "source_sequences": f"FROM {LISTS}.duckdb_sequences() WHERE database_name = 'memory'",
+        "source_schemas": f"""
+            SELECT *, schema_name = 'main' AS is_home,
+                CASE WHEN is_home AND NOT bool_or(lower(schema_name) = '{HOME}') OVER () THEN '{HOME}'
+                    ELSE schema_name END AS shown
+            FROM {LISTS}.duckdb_schemas() WHERE database_name = 'memory'
+        """,
+        "source_enums": f"FROM {LISTS}.duckdb_types() WHERE {_MINE} AND logical_type = 'ENUM'",
+        "source_constraints": f"""
+            SELECT c.* EXCLUDE (number, of_type) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
+                    WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
+                {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_MANY} AS oid,
+                list_transform(c.constraint_column_indexes, lambda i: i + 1) AS keys,
+                coalesce(d.deferrable, false) AS deferrable, coalesce(d.deferred, false) AS deferred,
+                coalesce(d.on_delete, 'NO ACTION') AS on_delete, coalesce(d.on_update, 'NO ACTION') AS on_update
+            FROM (SELECT *, row_number() OVER (PARTITION BY table_oid ORDER BY constraint_index) AS number,
+                      row_number() OVER (PARTITION BY table_oid, constraint_type ORDER BY constraint_index) AS of_type
+                  FROM ({lists["duckdb_constraints"]})
+                  WHERE database_name = 'memory' AND constraint_type <> 'NOT NULL') AS c
+            LEFT JOIN {S}.source_named AS n ON n.schema_name = lower(c.schema_name)
+                AND n.table_name = lower(c.table_name)
+                AND n.number = CASE n.among WHEN 'all' THEN c.number WHEN c.constraint_type THEN c.of_type END
+            LEFT JOIN {S}.source_foreign_keys AS d ON d.schema_name = lower(c.schema_name)
+                AND d.table_name = lower(c.table_name) AND d.constraint_name = c.constraint_name
+        """,
+    }
+
 
 _ACTION = """CASE WHEN c.constraint_type <> 'FOREIGN KEY' THEN ' ' WHEN {0} = 'RESTRICT' THEN 'r'
     WHEN {0} = 'CASCADE' THEN 'c' WHEN {0} = 'SET NULL' THEN 'n' WHEN {0} = 'SET DEFAULT' THEN 'd'

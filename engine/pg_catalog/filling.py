@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 from ..errors import ProgrammingError
 from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
+from ..gateway.user_catalog import HOMES
 from ..lazy import dataclass
 from ..shards.declarations import local_constraints
 from ..sql.full_names import with_full_names
@@ -27,7 +28,8 @@ _VIEWS = re.compile(
     re.IGNORECASE,
 )
 _FUNCTIONS = re.compile(r"pg_proc|pg_aggregate|routine|parameters|pg_get_function|regproc", re.IGNORECASE)
-_SIZES = re.compile(r"_size\b|reltuples|relpages|n_live_tup|last_value|pg_sequences", re.IGNORECASE)
+_BYTES = re.compile(r"_size\b", re.IGNORECASE)
+_COUNTS = re.compile(r"reltuples|relpages|n_live_tup|last_value|pg_sequences", re.IGNORECASE)
 _ACTIVITY = re.compile(r"pg_stat_(?:activity|ssl|database)|pg_locks|pg_prepared_xacts", re.IGNORECASE)
 
 
@@ -61,7 +63,8 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
     with gateway.system_lock:
         shown = _shown.setdefault(gateway.instance, _Shown())
         version = gateway.catalog.version
-        resized = _SIZES.search(sql) is not None
+        measures = _BYTES.search(sql) is not None
+        resized = measures or _COUNTS.search(sql) is not None
         lacks_views = (shown.views != version or resized) and _VIEWS.search(sql) is not None
         lacks_functions = shown.functions != version and _FUNCTIONS.search(sql) is not None
         is_active = _ACTIVITY.search(sql) is not None
@@ -77,9 +80,9 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
                 _put(connection, "source_databases", databases.table(names))
                 _fill(connection, databases.CONTENTS)
             if shown.definitions != version:
-                _fill_definitions(connection, gateway, measures=resized)
+                _fill_definitions(connection, gateway, measures=measures)
             elif resized:
-                _fill_sizes(connection, gateway)
+                _fill_sizes(connection, gateway, measures=measures)
             if lacks_views:
                 _fill(connection, information.DEFINITIONS)
             if lacks_functions:
@@ -120,7 +123,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
     _put(connection, "source_foreign_keys", _foreign_keys(gateway))
     _put(connection, "source_partial", _partial(gateway))
     _put(connection, "source_numbered", _numbered(gateway))
-    _fill(connection, contents.SOURCES)
+    _fill(connection, _sources(connection))
     used, enums = (duck.rows(connection, query) for query in (contents.TYPES_USED, contents.ENUMS))
     _put(connection, "source_types", static.types_of(used, enums))
     _put(connection, "source_defaults", static.defaults(duck.rows(connection, contents.DEFAULTS)))
@@ -132,12 +135,20 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
         _fill(connection, filled)
 
 
-def _fill_sizes(connection: duck.Connection, gateway: Gateway) -> None:
+def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
     """What changes although the definitions do not."""
-    _fill(connection, {name: contents.SOURCES[name] for name in ("source_tables", "source_sequences")})
-    _put(connection, "source_bytes", _bytes(connection, gateway, measures=True))
+    sources = _sources(connection)
+    _fill(connection, {name: sources[name] for name in ("source_tables", "source_sequences")})
+    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
     _fill(connection, {"pg_class": contents.DEFINITIONS["pg_class"]})
     _fill(connection, {"look_relations": LOOKUPS["look_relations"]})
+
+
+def _sources(connection: duck.Connection) -> contents.Contents:
+    """Find the shard that describes each table, once for all lists, and return the queries of these."""
+    _fill(connection, {"source_homes": f"FROM {HOMES}"})
+    shards = duck.rows(connection, f"SELECT DISTINCT home FROM {SCHEMA}.source_homes")
+    return contents.sources(name for (name,) in shards)
 
 
 def _declared(gateway: Gateway) -> static.Columns:
@@ -233,17 +244,12 @@ def _partial(gateway: Gateway) -> static.Columns:
 
 def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
     """About how many bytes the rows of each table take. measures: whether that is worth a query for each."""
-    size_of = gateway.statistics.bytes if measures else gateway.statistics.rough_bytes
-    oids = {
-        (schema.lower(), name.lower()): oid
-        for oid, schema, name in duck.rows(
-            connection, f"SELECT table_oid, schema_name, table_name FROM {SCHEMA}.source_tables"
-        )
-    }
+    size_of = gateway.statistics.bytes_of if measures else gateway.statistics.rough_bytes
+    query = f"SELECT table_oid, schema_name, table_name, estimated_size FROM {SCHEMA}.source_tables"
     sizes = {
-        oids[table.key]: sum(size_of(table, n) for n in range(table.strategy.shard_count))
-        for table in gateway.catalog.ready_tables()
-        if table.key in oids
+        oid: size_of(table, rows)
+        for oid, schema, name, rows in duck.rows(connection, query)
+        if (table := gateway.catalog.table(schema, name)) is not None
     }
     return {"table_oid": ("UINTEGER", list(sizes)), "bytes": ("BIGINT", list(sizes.values()))}
 

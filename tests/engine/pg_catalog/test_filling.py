@@ -14,7 +14,7 @@ from tests.engine.pg_catalog.support import Asking
 def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyPatch) -> None:
     empty("CREATE TABLE old AS SELECT 'text' AS a")
     statistics, renamed = empty.session.context.gateway.statistics, list[bool]()
-    measure = statistics.bytes
+    measure = statistics.bytes_of
 
     def overtaken(*arguments: Any) -> int:
         if not renamed:
@@ -23,7 +23,15 @@ def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyP
                 other.execute("ALTER TABLE old RENAME TO new")
         return measure(*arguments)
 
-    monkeypatch.setattr(statistics, "bytes", overtaken)
-    filling.refresh(empty.session.context.gateway, "SELECT relpages FROM pg_class")
+    monkeypatch.setattr(statistics, "bytes_of", overtaken)
+    filling.refresh(empty.session.context.gateway, "SELECT pg_table_size(oid) FROM pg_class")
     assert empty("SELECT relname FROM pg_class WHERE relname IN ('old', 'new')") == [("new",)]
     assert renamed
+
+
+def test_only_a_query_for_bytes_measures_each_table(empty, monkeypatch):
+    empty("CREATE TABLE t AS SELECT repeat('x', 1000) AS v FROM range(50)")
+    with monkeypatch.context() as patched:
+        patched.setattr(empty.session.context.gateway.statistics, "bytes_of", None)
+        assert empty("SELECT reltuples FROM pg_class WHERE relname = 't'") == [(50,)]
+    assert 50_000 <= empty("SELECT pg_table_size('t')")[0][0] < 60_000
