@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import statistics
+import subprocess
 import time
 from contextlib import contextmanager
 from datetime import timedelta
@@ -16,7 +17,7 @@ from .grouped import wait_for_groups
 from .keyed_table import COLUMNS, KEYS, LAYOUTS, START, connect, deployed, load, rows_of
 
 READ_GOAL_MS, KEY_COST_GOAL = 10, 1.5
-TABLES, TABLE_ROWS, TABLES_MEMORY_LIMIT = 1000, 100, "500MB"
+FEW_TABLES, TABLES, TABLE_ROWS, TABLES_MEMORY_LIMIT = 10, 1000, 100, "500MB"
 _STATEMENTS, _UPSERTS, _UPSERT_ROWS = 100, 5, 1000
 
 _layout = click.option("--layout", default="server", show_default=True, type=click.Choice(LAYOUTS))
@@ -157,28 +158,50 @@ def load_command(layout, kind, rows):
     )
 
 
+def _cost_ms(cluster, run, *arguments):
+    """Return the elapsed time of a call, and the CPU time that the server uses meanwhile."""
+    server = psutil.Process(cluster["n1"].process_id)
+    began_s, cpu_s = time.perf_counter(), sum(server.cpu_times()[:2])
+    run(*arguments)
+    return (time.perf_counter() - began_s) * 1000, (sum(server.cpu_times()[:2]) - cpu_s) * 1000
+
+
+def _describe(connection, name):
+    command = ["psql", "-X", "-h", connection.info.host, "-p", str(connection.info.port)]
+    command += ["-U", connection.info.user, "-c", rf"\d {name}", connection.info.dbname]
+    assert f"{name}_pkey" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+def _catalog_costs(cluster, connection, on, rounds):
+    """Measure CREATE TABLE and psql's description of the new table, which is then dropped."""
+    creates, firsts, seconds = [], [], []
+    for _ in range(rounds):
+        creates.append(_cost_ms(cluster, _create, connection, "probe", KEYS["uuid"], on))
+        firsts.append(_cost_ms(cluster, _describe, connection, "probe"))
+        seconds.append(_cost_ms(cluster, _describe, connection, "probe"))
+        connection.execute("DROP TABLE probe")
+    for name, costs in {"CREATE TABLE": creates, r"first \d after it": firsts, r"next \d": seconds}.items():
+        elapsed_ms, cpu_ms = zip(*costs, strict=True)
+        yield f"{name} {statistics.median(elapsed_ms):.0f} ms ({statistics.mean(cpu_ms):.0f} ms of CPU)"
+
+
 @large.command()
 @click.option("--count", default=TABLES, show_default=True, type=click.IntRange(min=1))
-def tables(count):
-    """Many small keyed tables in little memory."""
-    filled, creates_ms = 0, []
+@click.option(
+    "--rounds", default=10, show_default=True, type=click.IntRange(min=1), help="Of each measurement."
+)
+def tables(count, rounds):
+    """Many small keyed tables in little memory, compared with ten. This needs psql."""
+    filled = 0
     with (
         deployed("server", TABLES_MEMORY_LIMIT) as (cluster, on),
         connect(cluster) as connection,
         _reported(lambda: f"after {filled} tables"),
     ):
         while filled < count:
-            began_s = time.perf_counter()
             _create(connection, f"event{filled}", KEYS["uuid"], on)
-            creates_ms.append((time.perf_counter() - began_s) * 1000)
             load(connection, f"event{filled}", KEYS["uuid"], 0, TABLE_ROWS)
             filled += 1
-        resident = _resident(cluster)
-        lookup_ms = _median_ms(
-            connection, ["SELECT oid FROM pg_catalog.pg_class WHERE relname = 'event0'"], 1
-        )
-    first_ms, last_ms = map(statistics.median, (creates_ms[:20], creates_ms[-20:]))
-    click.echo(f"{count} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: {resident}")
-    click.echo(
-        f"CREATE TABLE: {first_ms:.0f} ms at first, {last_ms:.0f} ms at last; first pg_class query {lookup_ms:.0f} ms"
-    )
+            if filled in (FEW_TABLES, count):
+                results = ", ".join([_resident(cluster), *_catalog_costs(cluster, connection, on, rounds)])
+                click.echo(f"{filled} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: {results}")
