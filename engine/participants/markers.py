@@ -40,6 +40,12 @@ BOUND = " /* bound */"
 PLAIN_TYPES = " /* plain types */"
 """After BOUND: Arrow takes the types of the result as they are, so it need not be bound twice to check them."""
 
+PROFILED = " /* profiled */"
+"""Ends a fragment of a bound plan that `LAST_SCANS` will follow."""
+
+LAST_SCANS = "SELECT /* last scans */ '' WHERE false"
+"""Asks what the previous fragment has scanned. Nodes of earlier releases run it as SQL, and so return no row."""
+
 MOVED_ROWS = "CREATE /* moved rows */"
 """Begins a CREATE TEMP TABLE of a bound plan, in a transaction that only reads and that ends with ROLLBACK."""
 

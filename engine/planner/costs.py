@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import field
 from enum import StrEnum
 
@@ -44,6 +44,20 @@ class TableScan:
     scanned: int
     matched: int
     count: int
+
+
+Scans = Mapping[tuple[str, str], TableScan]
+
+
+def total_scans(scans: Iterable[tuple[tuple[str, str], TableScan]]) -> Scans:
+    """Add up scans by the keys of their tables."""
+    totals: dict[tuple[str, str], TableScan] = {}
+    for key, scan in scans:
+        known = totals.get(key, TableScan(0, 0, 0))
+        totals[key] = TableScan(
+            known.scanned + scan.scanned, known.matched + scan.matched, known.count + scan.count
+        )
+    return totals
 
 
 class StepState(StrEnum):
@@ -89,7 +103,7 @@ class Costs:
     together: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     merge: Cost | None = None
     groups: int | None = None
-    scans: Mapping[tuple[str, str], TableScan] = field(default_factory=dict)
+    scans: Scans = field(default_factory=dict)
     """By the table's key, if they were counted."""
 
     def work_ms(self) -> float:

@@ -9,7 +9,9 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
@@ -31,6 +33,7 @@ from ..system_tables.filling import fill_system_tables
 from ..types import Column, Parameters, Row
 from . import prepared
 from .context import Context
+from .reading.index_scans import run_narrowed
 from .reading.learning import learn_from_costs
 from .reading.queries import plan_anew, shards_read, shared_plan, stream
 from .reading.row_numbers import with_rowids
@@ -124,7 +127,7 @@ def _explain_other(
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     from ..planner.explain import explain, values_of
-    from .reading.scan_report import add_scans
+    from .reading.scan_report import add_scans, scan_values
 
     start = time.perf_counter()
     plan = plan_anew(context, body, parameters)
@@ -142,7 +145,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     values = values_of(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)
     if costs is not None:
-        add_scans(context.gateway.catalog, body, costs, lines, values)
+        add_scans(scan_values(context.gateway.catalog, plan, body, costs.scans), lines, values)
     if plan.shard is not None:
         _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
@@ -163,12 +166,12 @@ def _run_query(
 ) -> Costs:
     """Run a plan, throw its rows away, and return what it cost."""
     from ..planner.tier import Tier
-    from .reading.profile import costs_of, run_profiled
+    from .reading.profile import costs_of, operators_in, run_profiled
 
     connection = context.connections.gateway
-    text = body
+    text, shard = body, None
     if plan.tier is Tier.ROUTE and plan.shard is not None:
-        connection = context.connections.shard(plan.shard)
+        connection, shard = context.connections.shard(plan.shard), plan.shard
     elif plan.tier is not Tier.LOCAL:
         if context.binding == "streamed" or spread is not None:
             return _run_streamed(context, plan, body, parameters, planning_ms, spread)
@@ -177,12 +180,13 @@ def _run_query(
     start = time.perf_counter()
     try:
         with at_position(None):
-            operators = run_profiled(connection, text, parameters)
+            profile = partial(run_profiled, connection, parameters=parameters)
+            result = run_narrowed(context, body, parameters, shard, profile) or profile(text)
     except (ProgrammingError, DataError, IntegrityError):
         # As when it is run without EXPLAIN: DuckDB judges the user's own text.
         start = time.perf_counter()
-        operators = run_profiled(context.connections.gateway, body, parameters)
-    return costs_of(plan, operators, planning_ms, (time.perf_counter() - start) * 1000)
+        result = run_profiled(context.connections.gateway, body, parameters)
+    return costs_of(plan, operators_in(result), planning_ms, (time.perf_counter() - start) * 1000)
 
 
 def _run_streamed(
@@ -196,19 +200,25 @@ def _run_streamed(
     from ..monitoring.recorder import recording
     from ..planner.costs import Costs
     from .reading import streamed
+    from .reading.scan_counts import counting_scans, scans_of
 
     start = time.perf_counter()
-    count = 0
-    with recording() as recorder, at_position(None):
+    with recording() as recorder, counting_scans() as runs, at_position(None):
         context.execution.steps = recorder.steps
         numbers, stays = shards_read(context, plan, body), context.collations.has
         result = streamed.start(context.connections, plan, parameters, stays, numbers, spread=spread)
-        try:
-            while batch := result.fetchmany(BATCH_ROWS):
-                count += len(batch)
-        finally:
-            result.close()
-    return Costs(count, planning_ms, (time.perf_counter() - start) * 1000, recorder.parts)
+        count = discard_rows(result)
+    spent_ms = (time.perf_counter() - start) * 1000
+    return Costs(count, planning_ms, spent_ms, recorder.parts, scans=scans_of(runs))
+
+
+def discard_rows(result: Result) -> int:
+    """Read a result to its end, close it, and return the number of its rows."""
+    count = 0
+    with closing(result):
+        while batch := result.fetchmany(BATCH_ROWS):
+            count += len(batch)
+    return count
 
 
 def _explain_change(

@@ -7,6 +7,7 @@ group does with its part: EXPLAIN tells that there.
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Sequence
 from dataclasses import replace
@@ -15,11 +16,11 @@ from typing import TYPE_CHECKING
 from ...gateway.composed import at_position, part_of_statement
 from ...monitoring.recorder import recording
 from ...planner.costs import Costs
+from ...planner.explain import Values, values_of
 from ...planner.explain import explain as lines_of
-from ...planner.explain import values_of
 from ...planner.plan import Fragment
+from ...planner.tier import Tier
 from ...results.result import Result
-from ...results.row_source import BATCH_ROWS
 from ...shards.names import user_table
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
@@ -28,11 +29,14 @@ from ...sql.locking import without_row_locks
 from ...sql.statement import Statement
 from ...types import Parameters, Row
 from ..context import Context
-from ..explaining import check_binds, group_routes, keyed_plan, routes_result, told
+from ..explaining import check_binds, discard_rows, group_routes, keyed_plan, routes_result, told
 from ..reading.row_numbers import with_rowids
+from ..reading.scan_counts import counting_scans, scans_of
+from ..reading.scan_report import add_scans, scan_values
 from .names.named_tables import explained
-from .queries.planning import plan_over
+from .queries.planning import GroupPlan, plan_over
 from .queries.query_execution import run_plan, with_pivot_values
+from .transactions.consistent_snapshots import has_entered
 
 if TYPE_CHECKING:
     from ...catalog.model import GroupedTable
@@ -77,16 +81,10 @@ def _explain_query(
     plan = found.plan
     if parts.format == AS_SQL:
         return keyed_plan("sql", plan.merge_sql(_inlined) or body)
-    planned, costs = time.perf_counter(), None
+    planned, costs, scans = time.perf_counter(), None, list[Values]()
     if parts.analyze:
-        count = 0
         with part_of_statement(parts.body_start), recording() as recorder, at_position(None):
-            result = run_plan(context, sessions, found, body, parameters)
-            try:
-                while batch := result.fetchmany(BATCH_ROWS):
-                    count += len(batch)
-            finally:
-                result.close()
+            count, scans = _analyze(context, sessions, found, body, parameters)
         spent_ms = (time.perf_counter() - planned) * 1000
         costs = Costs(count, (planned - start) * 1000, spent_ms, recorder.parts)
 
@@ -97,7 +95,25 @@ def _explain_query(
     read = sorted(found.groups_read())
     if read:
         lines.insert(2, f"  groups: {', '.join(read)}")
-    return told(lines, values_of(plan, body, name_of, costs), parts)
+    values = values_of(plan, body, name_of, costs)
+    add_scans(scans, lines, values)
+    return told(lines, values, parts)
+
+
+def _analyze(
+    context: Context, sessions: GroupSessions, found: GroupPlan, body: str, parameters: Parameters
+) -> tuple[int, list[Values]]:
+    """Run a query and discard its rows. Returns their number, and its `scan_values`."""
+    plan = found.plan
+    # A group's own EXPLAIN ANALYZE reads the latest commit, which is not what every transaction sees.
+    if plan.tier is Tier.ROUTE and not has_entered(context, sessions, ()):
+        sql = f"EXPLAIN (ANALYZE, FORMAT json) {body}"
+        ((text,),) = run_plan(context, sessions, found, sql, parameters).fetchall()
+        report = json.loads(text)
+        return report["rows"], report.get("scans", [])
+    with counting_scans() as runs:
+        count = discard_rows(run_plan(context, sessions, found, body, parameters))
+    return count, scan_values(context.gateway.placed, plan, body, scans_of(runs))
 
 
 def _inlined(fragment: Fragment) -> str:

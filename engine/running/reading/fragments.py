@@ -14,10 +14,12 @@ from ...lazy import regex
 from ...participants.markers import (
     BOUND,
     BROADCAST,
+    LAST_SCANS,
     MOVED_ROWS,
     NUMBERED,
     PLAIN_TYPES,
     PLANNED,
+    PROFILED,
     is_coordinator,
 )
 from ...results.opening import Opening, exactly, plainly
@@ -27,6 +29,7 @@ from ...sql.isolation import Isolation
 from ...sql.statement import Statement
 from ...storage import duck
 from ...storage.rows import HANDED_IN
+from ...types import Column
 from ..context import Context
 from ..used_tables import lock_queried
 from .index_scans import run_narrowed
@@ -72,8 +75,11 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
     Raises errors.Error.
     """
+    if sql == LAST_SCANS and _is_from_coordinator(context):
+        return _last_scans(context)
     if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context, sql):
         return None
+    context.connections.keep_profile(is_wanted=sql.endswith(PROFILED))
     connection = context.connections.gateway
     text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
     if sql.startswith(MOVED_ROWS):
@@ -81,6 +87,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         ((count,),) = duck.rows(connection, text)
         return _created(count)
     if needs_funnels(context, sql):
+        context.connections.keep_profile(is_wanted=False)
         return None
     is_plain = context.wants_arrow == exactly and sql.startswith(_BOUND_QUERY + PLAIN_TYPES)
     context.connections.watch(connection)
@@ -144,6 +151,14 @@ def _enter_snapshot(context: Context, sql: str) -> bool:
     lock_queried(context, sql)
     transactions.snapshots.start_statement()
     return True
+
+
+def _last_scans(context: Context) -> Result:
+    from .scan_counts import scans_answer  # Late: only EXPLAIN ANALYZE needs it.
+
+    rows = [(text,) for text in scans_answer(context.connections.gateway)]
+    context.connections.keep_profile(is_wanted=False)
+    return Result([Column("scans", "VARCHAR")], "SELECT", rows=rows, rowcount=len(rows))
 
 
 def _created(count: int) -> Result:

@@ -22,12 +22,14 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, as_error
 from ...lazy import dataclass
+from ...participants.markers import LAST_SCANS
 from ...shards.looking import look
 from ...shards.names import use_shard
 from ...storage import duck, interruption
 from ...storage.operations import Operation, decode
 from ...threads import start_thread
 from .channel import Channel
+from .scan_counts import scans_answer
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -304,10 +306,13 @@ class _Part:
 
     def _run(self) -> None:
         try:
+            asked = self._asked
+            if asked.sql == LAST_SCANS:
+                asked = Operation("SELECT unnest(CAST(? AS VARCHAR[]))", [scans_answer(self._connection)])
             for operation in self._before:
                 duck.execute(self._connection, operation.sql, operation.parameters)
             use_shard(self._connection, self._number)
-            rows = duck.arrow_stream(self._connection, self._asked.sql, self._asked.parameters, BATCH_ROWS)
+            rows = duck.arrow_stream(self._connection, asked.sql, asked.parameters, BATCH_ROWS)
             with closing(rows):
                 for batch in rows:
                     if not self._channel.put(batch):

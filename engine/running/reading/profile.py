@@ -16,34 +16,52 @@ from dataclasses import replace
 from typing import Any
 
 from ...lazy import dataclass
-from ...planner.costs import Cost, Costs, TableScan
+from ...planner.costs import Cost, Costs, Scans, TableScan, total_scans
 from ...planner.plan import Fragment, Plan, TableSlot
+from ...results.result import Result
 from ...shards.names import shard_table
+from ...sql.lexer import significant
+from ...sql.names import name_at
 from ...storage import duck
-from ...types import Parameters
+from ...storage.shard import number_of
+from ...types import Column, Parameters
 
 _NO_COST = Cost(0, 0.0, 0, 0)
 
 
-def run_profiled(connection: duck.Connection, sql: str, parameters: Parameters) -> list[dict[str, Any]]:
-    """Run a query, throw its rows away, and return DuckDB's tree of operators. Raises errors.Error.
+def run_profiled(connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
+    """Run a query, throw its rows away, and return DuckDB's profile as one value. Raises errors.Error.
 
     DuckDB profiles this one statement; the connection's settings stay as they are.
     """
     rows = duck.rows(connection, f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters)
-    operators: list[dict[str, Any]] = json.loads(rows[0][1])["operator"]
+    return Result([Column("profile", "JSON")], "EXPLAIN", rows=[rows[0][1:]])
+
+
+def operators_in(profile: Result) -> list[dict[str, Any]]:
+    """Return the tree of operators in a result of `run_profiled`."""
+    operators: list[dict[str, Any]] = json.loads(profile.fetchall()[0][0])["operator"]
     return operators
 
 
 def last_costs(connection: duck.Connection, plan: Plan) -> Costs:
     """The cost of the parts of a plan that `connection` has just run; its profile must be on."""
-    profile = json.loads(duck.guarded(connection.get_profiling_information))
-    operators = profile.get("operator")
+    operators = _last_operators(connection)
     return costs_of(plan, operators, 0, 0) if operators else Costs(0, 0, 0)
 
 
+def last_scans(connection: duck.Connection) -> Scans | None:
+    """Return what the connection's last statement has scanned, or None if it was not profiled."""
+    operators = _last_operators(connection)
+    return total_scans(_scans(_Operator.of(operators[0]))) if operators else None
+
+
+def _last_operators(connection: duck.Connection) -> list[dict[str, Any]]:
+    return json.loads(duck.guarded(connection.get_profiling_information)).get("operator") or []
+
+
 def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, execution_ms: float) -> Costs:
-    """The cost of a plan's parts. operators: of `run_profiled`."""
+    """The cost of a plan's parts. operators: of `operators_in`."""
     root = _Operator.of(operators[0])
     while root.kind in ("RESULT_COLLECTOR", "EXPLAIN_ANALYZE") and len(root.children) == 1:
         root = root.children[0]
@@ -58,7 +76,7 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
         found.together,
         merge,
         _groups(root),
-        _scans(plan, root),
+        total_scans(_scans(root)),
     )
 
 
@@ -66,7 +84,7 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
 class _Operator:
     """A node of DuckDB's profile. own: its output and its time; total: the time and the scanned rows of its tree.
 
-    tables: what its tree reads, as `_bare` writes names.
+    tables: what its tree reads, as `_bare` writes names. source: what it scans itself, as DuckDB writes the name.
     """
 
     kind: str
@@ -74,6 +92,7 @@ class _Operator:
     total: Cost
     tables: frozenset[str]
     children: tuple[_Operator, ...]
+    source: str
 
     @classmethod
     def of(cls, node: dict[str, Any]) -> _Operator:
@@ -94,7 +113,7 @@ class _Operator:
             total = total.plus(child.total)
         table = (node.get("extra_info") or {}).get("Table")
         tables = frozenset((_bare(str(table)),) if table else ()).union(*(child.tables for child in children))
-        return cls(node["type"], own, total, tables, children)
+        return cls(node["type"], own, total, tables, children, str(table or ""))
 
     def cost(self) -> Cost:
         """Its output, and what its whole tree did."""
@@ -160,24 +179,15 @@ class _Attribution:
         )
 
 
-def _scans(plan: Plan, root: _Operator) -> dict[tuple[str, str], TableScan]:
-    leaves, found = list(_leaves(root)), {}
-    for table in (route.table for route in plan.routes if not route.table.is_distributed):
-        names = {_bare(shard_table(table, shard)) for shard in range(len(table.placements))}
-        own = [leaf.cost() for leaf in leaves if leaf.tables & names]
-        found[table.key] = TableScan(
-            sum(one.scanned or 0 for one in own), sum(one.rows for one in own), len(own)
-        )
-    return found
-
-
-def _leaves(operator: _Operator) -> Iterator[_Operator]:
-    """Yield each scan, or the filter right above it."""
-    if not operator.children or (operator.kind == "FILTER" and not operator.children[0].children):
-        yield operator
-    else:
-        for child in operator.children:
-            yield from _leaves(child)
+def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
+    """Yield each scan of a shard with the key of its table. A filter right above a scan counts as part of it."""
+    scan = operator.children[0] if operator.kind == "FILTER" else operator
+    match name_at(significant(scan.source), 0) if scan.source else None:
+        case (database, schema, name), _ if number_of(database) is not None:
+            yield (schema.lower(), name.lower()), TableScan(scan.own.scanned or 0, operator.own.rows, 1)
+        case _:
+            for child in operator.children:
+                yield from _scans(child)
 
 
 def _groups(operator: _Operator) -> int | None:

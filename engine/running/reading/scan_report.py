@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 
 from ...catalog.model import Catalog, Table
-from ...planner.costs import Costs, TableScan
+from ...planner.costs import Scans, TableScan
 from ...planner.explain import Values
+from ...planner.plan import Plan
 from ...planner.sort_advice import filters_in, suggested_key
 from ...sql.sort_keys import sort_key_text
 from ...storage import duck
@@ -18,16 +19,30 @@ _WASTEFUL_ROWS = 2 * duck.ROW_GROUP_ROWS
 """In any order, the rows of one key can be in two row groups of each shard."""
 
 
-def add_scans(catalog: Catalog, sql: str, costs: Costs, lines: list[str], values: Values) -> None:
-    """Append to the lines and values of a query's plan."""
-    for key, scan in costs.scans.items():
-        if scan.scanned < _REPORTED_ROWS or (table := catalog.tables.get(key)) is None:
-            continue
-        lines.append(f"  scan of {table.name}: {scan.scanned:,} rows scanned, {scan.matched:,} matched")
-        if hint := _hint(catalog, sql, table, scan):
-            lines.append(f"  hint: {hint}")
-        figures = {"rows_scanned": scan.scanned, "rows_matched": scan.matched, "hint": hint}
-        values.setdefault("scans", []).append({"table": table.name, **figures})
+def scan_values(catalog: Catalog, plan: Plan, sql: str, scans: Scans) -> list[Values]:
+    """Return the `scans` of the JSON format. They reveal no table that the plan does not name."""
+    return [
+        {
+            "table": table.name,
+            "rows_scanned": scan.scanned,
+            "rows_matched": scan.matched,
+            "hint": _hint(catalog, sql, table, scan),
+        }
+        for key in dict.fromkeys(route.table.key for route in plan.routes)
+        if (scan := scans.get(key)) and scan.scanned >= _REPORTED_ROWS and (table := catalog.tables.get(key))
+    ]
+
+
+def add_scans(scans: list[Values], lines: list[str], values: Values) -> None:
+    """Append `scan_values` to the lines and values of a query's plan."""
+    for scan in scans:
+        lines.append(
+            "  scan of {table}: {rows_scanned:,} rows scanned, {rows_matched:,} matched".format_map(scan)
+        )
+        if scan["hint"]:
+            lines.append(f"  hint: {scan['hint']}")
+    if scans:
+        values["scans"] = scans
 
 
 def _hint(catalog: Catalog, sql: str, table: Table, scan: TableScan) -> str | None:

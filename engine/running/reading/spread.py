@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
 from ...lazy import dataclass
+from ...participants.markers import LAST_SCANS
 from ...planner.balancing import Reader
 from ...services.cluster import SharedReads
 from ...shards.binding import attached_text
@@ -25,6 +26,7 @@ from ...storage import duck
 from ...storage.operations import Operation, encode
 from ...types import Parameters
 from .marked import Request
+from .scan_counts import PROFILING_ON, FragmentRun
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -123,18 +125,24 @@ class Spread:
         sql: str,
         parameters: Parameters,
         here: Callable[[], Generator[pa.RecordBatch]],
+        run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
         """The rows of a query on another node's snapshot of a shard, and None now and then. Raises errors.Error.
 
         settings: statements that set the session's. here: gives the same rows, should the other node be lost.
+        run: receives the counts of the query's scans.
         """
         reader, has_given = self.reader(shard), False
+        if run is not None:
+            settings = [*settings, (PROFILING_ON, None)]
         query = encode([*(Operation(*each) for each in settings), Operation(sql, parameters)])
         try:
             with closing(self.reads.read(reader.number, self._mark, shard, query)) as rows:
                 for batch in rows:
                     has_given = has_given or batch is not None
                     yield batch
+            if run is not None:
+                run.receive(self._last_scans(reader, shard))
             return
         except OperationalError as error:
             if error.sqlstate not in _CANNOT:
@@ -149,6 +157,12 @@ class Spread:
             log.info("reading shard %d locally instead of on node %s: %s", shard, reader.name, error.message)
             self.dealt[shard] = self.readers[0]
         yield from here()
+
+    def _last_scans(self, reader: Reader, shard: int) -> list[str]:
+        with closing(
+            self.reads.read(reader.number, self._mark, shard, encode([Operation(LAST_SCANS)]))
+        ) as rows:
+            return [text for batch in rows if batch is not None for text in batch.column(0).to_pylist()]
 
     def close(self) -> None:
         """The other nodes need not keep anything any more. Closing twice is fine."""

@@ -41,6 +41,7 @@ from ...types import Parameters, Row, quote_identifier
 from .channel import Channel
 from .forms import Forms, form_of
 from .memory import limit_bytes
+from .scan_counts import FragmentRun, counted_run
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -103,8 +104,12 @@ class Elsewhere(Protocol):
         sql: str,
         parameters: Parameters,
         here: Callable[[], Generator[pa.RecordBatch]],
+        run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query on a shard, and None now and then. Raises errors.Error. here: reads them here."""
+        """The rows of a query on a shard, and None now and then. Raises errors.Error.
+
+        here: reads them here. run: receives the counts of the query's scans.
+        """
         ...
 
     def close(self) -> None:
@@ -404,15 +409,16 @@ class Streams:
         """The rows of a fragment on one shard, wherever it is read; None now and then while there are none."""
         place, text = fragment.place(shard), self._sql(fragment, shard)
         sql, parameters = f"SELECT {select} FROM ({text})", parameters_in(text, self._parameters)
+        run = counted_run()
 
         def here() -> Generator[pa.RecordBatch]:
-            with self._reader(place) as connection:
+            with self._reader(place) as connection, run.profiling(connection) if run else nullcontext():
                 yield from duck.arrow_stream(connection, sql, parameters, BATCH_ROWS)
 
         if self._spread is None or not self._spread.is_elsewhere(place):
             return here()
         settings = list(self._connections.settings.values())
-        return self._spread.rows(place, settings, sql, parameters, here)
+        return self._spread.rows(place, settings, sql, parameters, here, run)
 
 
 class _Relation:

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from itertools import chain
 from typing import TYPE_CHECKING
 
 from ....gateway.connections.transport import are_changed
 from ....monitoring.recorder import work
-from ....participants.markers import BROADCAST, MOVED_ROWS, NUMBERED
+from ....participants.markers import BROADCAST, LAST_SCANS, MOVED_ROWS, NUMBERED, PROFILED
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
 from ....shards.elsewhere import ROWID, numbered_view
@@ -27,6 +28,7 @@ from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...dml.staged_load import arrow_moves
 from ...reading.forms import Form, form_of
+from ...reading.scan_counts import FragmentRun, counted_run
 from ..connections.fan_out import at_once
 
 if TYPE_CHECKING:
@@ -84,6 +86,15 @@ class MovedRows:
                 interruption.check()
                 self._move(move, {shard: self._group(fragment, shard) for shard in move.destinations})
 
+    @contextmanager
+    def profiled(self, group: str, sql: str, run: FragmentRun | None) -> Iterator[str]:
+        """Yield the text of a fragment for a group to run inside the block, and then ask what it has scanned."""
+        if run is None or not self._planned.plan.is_bound:
+            yield sql
+            return
+        yield sql + PROFILED
+        run.receive(text for (text,) in self._sessions.reader(group).execute(group, LAST_SCANS).fetchall())
+
     def _group(self, fragment: Fragment, shard: int) -> str:
         return self._planned.group_of(fragment.place(shard))
 
@@ -116,8 +127,9 @@ class MovedRows:
             self._pass(move, columns, making, readers, sources)
 
     def _keep(self, move: Move, create: str, group: str, shard: int) -> None:
-        with work(move.source.name, shard) as done:
-            made = self._sessions.reader(group).execute(group, f"{create} {self.text(move.source, shard)}")
+        sql = f"{create} {self.text(move.source, shard)}"
+        with self.profiled(group, sql, counted_run()) as text, work(move.source.name, shard) as done:
+            made = self._sessions.reader(group).execute(group, text)
             done.rows, done.bytes = max(0, made.rowcount), 0
             made.close()
 
@@ -152,9 +164,12 @@ class MovedRows:
 
         def offer(group: str) -> Offer:
             sql = self._planned.marked(self._leaving(move, sources[group]))
-            with work(move.source.name, sources[group]) as done:
+            with (
+                self.profiled(group, sql, counted_run()) as text,
+                work(move.source.name, sources[group]) as done,
+            ):
                 session = self._sessions.exchanging(group)
-                made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+                made = session.offer(text, parameters_in(sql, self._parameters), is_dealt=is_dealt)
                 done.rows, done.bytes = made.rows, made.bytes * copies
             return made
 

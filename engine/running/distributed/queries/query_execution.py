@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from ....catalog.model import GroupedTable
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment
+    from ...reading.scan_counts import FragmentRun
 
 log = logger("duckraft.planner")
 
@@ -125,15 +126,17 @@ class GroupReads:
         sql: str,
         parameters: Parameters,
         here: Callable[[], Generator[pa.RecordBatch]],
+        run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
         """The rows of a query in a group. Raises errors.Error."""
         del settings, here  # The session there has them.
         group = self.node_of(shard)
         reader = self._sessions.reader(group)
         try:
-            with closing(
-                reader.execute(group, self._planned.marked(sql), parameters, arrow=exactly)
-            ) as result:
+            with (
+                self._moved.profiled(group, self._planned.marked(sql), run) as text,
+                closing(reader.execute(group, text, parameters, arrow=exactly)) as result,
+            ):
                 yield from result.batches()
         except Error as error:
             raise _as_told(error) from None

@@ -224,3 +224,11 @@ def test_by_default_only_other_machines_help_with_a_large_query(
     helping.host_of = lambda _: "10.0.0.1"
     session.execute(GROUPS).close()
     assert not helping.asked
+
+
+@pytest.mark.slow
+def test_explain_analyze_adds_up_the_scans_of_all_nodes(session: Session, monkeypatch) -> None:
+    sql = "EXPLAIN ANALYZE SELECT sum(k) FROM t WHERE g = 3"
+    assert session.execute(sql).fetchall()[-1] == ("  scan of t: 10,000 rows scanned, 1,429 matched",)
+    monkeypatch.setattr("duckraft.engine.running.reading.marked.LAST_SCANS", "unknown to earlier releases")
+    assert "scan of" not in str(session.execute(sql).fetchall())

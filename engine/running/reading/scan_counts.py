@@ -1,0 +1,80 @@
+"""Counts the rows that the fragments of a streamed plan scan and match, wherever they run, for EXPLAIN ANALYZE.
+
+A fragment runs once, with DuckDB's profiler on. Another node then reports its counts in answer to `LAST_SCANS`.
+If a fragment stops early or its node reports nothing, there are no totals, because they would be too low.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import astuple
+
+from ...errors import Error
+from ...planner.costs import Scans, TableScan, total_scans
+from ...storage import duck
+from .profile import last_scans
+
+PROFILING_ON = "SET enable_profiling = 'no_output'"
+
+_runs: ContextVar[list[FragmentRun] | None] = ContextVar("duckraft_fragment_runs", default=None)
+
+
+class FragmentRun:
+    """One run of a fragment on a shard or in a group. Its `scans` are None until it has reported them."""
+
+    def __init__(self) -> None:
+        self.scans: Scans | None = None
+
+    @contextmanager
+    def profiling(self, connection: duck.Connection) -> Iterator[None]:
+        """Surround a run in this process. The connection may be the session's own, so its setting is restored."""
+        ((was_on,),) = duck.rows(connection, "SELECT system.main.current_setting('enable_profiling')")
+        if not was_on:
+            duck.execute(connection, PROFILING_ON)
+        try:
+            yield
+            self.scans = last_scans(connection)
+        finally:
+            if not was_on:
+                with suppress(Error):
+                    duck.clean_up(connection, "RESET enable_profiling")
+
+    def receive(self, answer: Iterable[str]) -> None:
+        """Record what `scans_answer` has returned on another node."""
+        for text in answer:
+            self.scans = {(schema, name): TableScan(*counts) for schema, name, *counts in json.loads(text)}
+
+
+@contextmanager
+def counting_scans() -> Iterator[list[FragmentRun]]:
+    """Count the fragments that the block runs, also in threads that copy its context."""
+    token = _runs.set(runs := list[FragmentRun]())
+    try:
+        yield runs
+    finally:
+        _runs.reset(token)
+
+
+def counted_run() -> FragmentRun | None:
+    """Register a run that is about to begin, or return None if the statement does not count scans."""
+    if (runs := _runs.get()) is None:
+        return None
+    runs.append(run := FragmentRun())
+    return run
+
+
+def scans_of(runs: Sequence[FragmentRun]) -> Scans:
+    """Return the totals by table, which are empty unless every run has reported."""
+    reported = [run.scans for run in runs if run.scans is not None]
+    return (
+        total_scans(one for scans in reported for one in scans.items()) if len(reported) == len(runs) else {}
+    )
+
+
+def scans_answer(connection: duck.Connection) -> list[str]:
+    """Return the values with which a node answers `LAST_SCANS`: one, or none if the connection has no profile."""
+    scans = last_scans(connection)
+    return [] if scans is None else [json.dumps([(*key, *astuple(scan)) for key, scan in scans.items()])]
