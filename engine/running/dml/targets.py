@@ -149,8 +149,8 @@ def _beside(table: Table, shards: tuple[int, ...]) -> WriteTarget:
 def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, str]]]:
     """For each table with a foreign key, and each that one refers to: the others that it is linked to, by their keys in
     the catalog."""
-    if len(gateway.catalog.tables) < 2:
-        return {}  # Most of what a first small write would take is DuckDB's first look into its own catalog.
+    if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:
+        return {}  # DuckDB links only legacy tables, and listing its constraints visits every table of every shard.
     with gateway.asking(about_rows=False) as connection:
         found = duck.rows(
             connection,
