@@ -83,8 +83,12 @@ def _explain_query(
         return keyed_plan("sql", plan.merge_sql(_inlined) or body)
     planned, costs, scans = time.perf_counter(), None, list[Values]()
     if parts.analyze:
-        with part_of_statement(parts.body_start), recording() as recorder, at_position(None):
-            count, scans = _analyze(context, sessions, found, body, parameters)
+        wants_arrow, context.wants_arrow = context.wants_arrow, None  # The client's format is for the plan.
+        try:
+            with part_of_statement(parts.body_start), recording() as recorder, at_position(None):
+                count, scans = _analyze(context, sessions, found, body, parameters)
+        finally:
+            context.wants_arrow = wants_arrow
         spent_ms = (time.perf_counter() - planned) * 1000
         costs = Costs(count, (planned - start) * 1000, spent_ms, recorder.parts)
 

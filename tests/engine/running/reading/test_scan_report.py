@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from duckraft.engine.results.opening import exactly
 from duckraft.engine.running.reading import fragments, scan_report
 from tests.engine.gateway.support import rows
 from tests.engine.running.distributed.both import opened
@@ -29,7 +30,9 @@ def coordinator():
 
 
 def analyzed(session, sql, parameters=None):
-    ((text,),) = session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters).fetchall()
+    ((text,),) = session.execute(
+        f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters, arrow=exactly
+    ).fetchall()
     plan = json.loads(text)
     return plan["rows"], [tuple(scan.values()) for scan in plan.get("scans", ())]
 
