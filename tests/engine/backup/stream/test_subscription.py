@@ -210,3 +210,23 @@ def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_u
             assert connection.execute("SELECT current_setting('archive_capture')").fetchall() == [("main.t",)]
             run(other, "RESET GLOBAL archive_capture", "INSERT INTO t VALUES (0, NULL)")
             assert next(changes) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("captured", [(), ("t",)])
+def test_sorting_a_table_is_no_change(tmp_path, captured):
+    create = "CREATE TABLE t (id INT PRIMARY KEY, k INT) SORTED BY (k)"
+    with archived(tmp_path, create, "INSERT INTO t SELECT range, -range FROM range(20)") as connection:
+        start = now(connection, *captured)
+        run(
+            connection,
+            "UPDATE t SET k = -99 WHERE k = -3",
+            "OPTIMIZE TABLE t",
+            "UPDATE t SET k = 7 WHERE id = 4",
+        )
+        run(connection, "ALTER TABLE t SET SORTED BY (id)", "OPTIMIZE TABLE t", "DELETE FROM t WHERE k = 7")
+        assert told(connection, start, "t") == [
+            [("update", (3, -3), (3, -99))],
+            [("update", (4, -4), (4, 7))],
+            [("delete", (4, 7))],
+        ]

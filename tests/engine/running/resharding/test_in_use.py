@@ -507,3 +507,19 @@ def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkey
     monkeypatch.setattr(switching, "decide", deciding)
     session.execute("ALTER TABLE t SHARDS 3")
     assert closed == [{("main", "t")}]
+
+
+@pytest.mark.parametrize("target", [f"SHARD BY {RANGES}", "ON GROUPS (east, west)"])
+def test_a_sorted_table_is_written_and_optimized_while_it_moves(home, monkeypatch, target):
+    session = filled(home, "SHARD BY HASH (id) SHARDS 2 SORTED BY (v)")
+    with held_before(monkeypatch, "fill", 3) as reach:
+        session.execute(f"ALTER TABLE t {target} NOWAIT")
+        reach()
+        run(session, "UPDATE t SET v = -v WHERE id % 7 = 0; DELETE FROM t WHERE v = 2")
+        session.execute("OPTIMIZE TABLE t")
+        assert "resharding" in session.context.notices[-1].detail
+        expected = rows(session)
+    run(session, "WAIT FOR TASK 1; OPTIMIZE TABLE t")
+    assert rows(session) == expected
+    assert rows(session, "SELECT sorted_rows, runs FROM duckraft.sort_keys") == [(len(expected), 1)]
+    check_placed(home)
