@@ -164,7 +164,7 @@ def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[di
 def _options_from_json(value: Any) -> tuple[tuple[str, str], TableOptions]:
     key = _field(value, "schema", str), _field(value, "name", str)
     return key, _from_json(
-        TableOptions, {"ttl_zones": [], **value}
+        TableOptions, {"ttl_zones": [], "sort_key": [], **value}
     )  # Earlier releases neither write nor read it.
 
 

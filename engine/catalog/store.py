@@ -196,7 +196,7 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if _relies_on_bare_shards(catalog) or any(table.sort_key for table in catalog.listed_tables()):
+    if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog):
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
@@ -227,6 +227,11 @@ def _relies_on_bare_shards(catalog: Catalog) -> bool:
     return any(table.indexes or table.local_keys for table in (*catalog.tables.values(), *shadows)) or any(
         _relies_on_bare_shards(level.before) for level in levels
     )
+
+
+def _has_sort_keys(catalog: Catalog) -> bool:
+    options = (*catalog.options.values(), *committed_options(catalog).values())
+    return any(one.sort_key for one in options) or any(table.sort_key for table in catalog.listed_tables())
 
 
 def _has_distributed_rules(catalog: Catalog) -> bool:

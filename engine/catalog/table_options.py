@@ -6,6 +6,7 @@ They are kept beside the tables, as owners are, since no shard needs them and no
 from __future__ import annotations
 
 from ..lazy import dataclass
+from ..sql.sort_keys import SortKey, sort_key_text
 from ..types import quote_string
 
 
@@ -28,6 +29,8 @@ class TableOptions:
     interval_s: float = 0.0
     built_with: str = ""
     ttl_zones: tuple[str, ...] = ()
+    sort_key: SortKey = ()
+    """An incremental view keeps its sort key here, because the tables that store it are replaced."""
 
     @property
     def is_incremental(self) -> bool:
@@ -38,7 +41,9 @@ class TableOptions:
     def settings(self) -> dict[str, str]:
         """Those that are not the defaults, by their names in SQL."""
         if self.is_incremental:
-            return {"incremental": "true"}
+            return {"incremental": "true"} | (
+                {"sorted_by": sort_key_text(self.sort_key)} if self.sort_key else {}
+            )
         texts = {name: getattr(self, name) for name in ("ttl", "ttl_column", "query", "refresh_interval")}
         return {name: text for name, text in texts.items() if text} | (
             {} if self.is_populated else {"populated": "false"}

@@ -18,7 +18,9 @@ from ..results.result import Result
 from ..services.sessions import Client
 from ..shards.names import user_table
 from ..sql.bodies import qualified
+from ..sql.clauses import parse_sort_change
 from ..sql.materialized import ViewStatement, parse_view_statement
+from ..sql.sort_keys import SortKey, sort_key_text
 from ..sql.statement import Statement
 from ..storage import interruption
 from ..types import Parameters, quote_identifier
@@ -61,8 +63,15 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
         with as_one(context):
             for name in found:
                 context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
+    elif views and (sort_key := parse_sort_change(parsed.table_sql)) is not None:
+        _sort_incremental(context, views[0], sort_key)
     elif views or tables:
         context.run(parsed.view_sql if views else parsed.table_sql).close()
+
+
+def _sort_incremental(context: Context, name: tuple[str, ...], key: SortKey) -> None:
+    target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
+    context.run(f"ALTER VIEW {target} {set_clause({'sorted_by': sort_key_text(key)})}").close()
 
 
 def _create(context: Context, parsed: ViewStatement) -> None:
@@ -99,6 +108,8 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
     with as_one(context):
         context.run(sql).close()
         context.run(f"ALTER VIEW {target} SET (incremental = true)").close()
+        if parsed.sort_key:
+            _sort_incremental(context, parsed.names[0], parsed.sort_key)
     try:
         context.run(f"REFRESH MATERIALIZED VIEW {target}").close()
     except Error:

@@ -145,6 +145,16 @@ def parse_sort_change(text: str) -> SortKey | None:
     return key
 
 
+def parse_sort_key(text: str) -> SortKey:
+    """Return the key that `sort_key_text` has written. Raises errors.Error."""
+    if not text:
+        return ()
+    key = (parser := ClauseParser(f"({text})")).sort_key()
+    if parser.current.text:
+        raise parser.fail("the end of the sort key")
+    return key
+
+
 class ClauseParser:
     """A cursor over the lexemes of one statement. Its methods raise ProgrammingError (42601)."""
 

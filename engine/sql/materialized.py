@@ -2,7 +2,7 @@
 
     CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
         AS query [WITH [NO] DATA]
-    CREATE INCREMENTAL MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] AS query
+    CREATE INCREMENTAL MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [SORTED BY (…)] AS query
     REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]
     ALTER | DROP | COMMENT ON MATERIALIZED VIEW …
 
@@ -13,7 +13,9 @@ from __future__ import annotations
 
 from ..errors import NotSupportedError
 from ..lazy import dataclass
+from .clauses import ClauseParser
 from .lexer import matching_parenthesis
+from .sort_keys import SortKey
 from .words import Words
 
 _CREATE = "CREATE MATERIALIZED VIEW name [SHARD BY …] [REFRESH EVERY 'interval'] AS query [WITH [NO] DATA]"
@@ -24,7 +26,7 @@ _REFRESH = "REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]"
 class ViewStatement:
     """verb: its first word. names: of its views. table_sql, view_sql: the same statement about a table or a view.
 
-    is_conditional: IF [NOT] EXISTS. query, interval, is_incremental: of CREATE.
+    is_conditional: IF [NOT] EXISTS. query, interval, is_incremental: of CREATE. sort_key: of a new incremental view.
     """
 
     verb: str
@@ -36,6 +38,7 @@ class ViewStatement:
     query: str = ""
     interval: str = ""
     is_incremental: bool = False
+    sort_key: SortKey = ()
 
 
 def parse_view_statement(text: str) -> ViewStatement:
@@ -61,17 +64,22 @@ def parse_view_statement(text: str) -> ViewStatement:
     if verb != "CREATE":
         return ViewStatement(verb, tuple(listed), table_sql, view_sql, is_conditional)
     interval = ""
+    sort_key: SortKey = ()
     while not words.take("AS"):
         first = words.index
         if (
             is_incremental
             and words.next is not None
-            and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON", "SORTED")
+            and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON")
         ):
-            raise _always_current("SORTED BY, a schedule or a sharding clause", words.position)
+            raise _always_current("a schedule or a sharding clause", words.position)
         if words.take("REFRESH", "EVERY"):
             interval = words.string()
             table_sql = _replaced(table_sql, words, first, "")
+        elif is_incremental and not sort_key and words.take("SORTED", "BY"):
+            parser = ClauseParser(text, words.index)
+            sort_key, words.index = parser.sort_key(), parser.index
+            view_sql = _replaced(view_sql, words, first, "")
         elif words.next is None:
             raise words.error()
         else:
@@ -85,7 +93,16 @@ def parse_view_statement(text: str) -> ViewStatement:
         raise _always_current("WITH NO DATA", None)
     view_sql = view_sql[: words.lexemes[-1].end]
     return ViewStatement(
-        verb, tuple(listed), table_sql, view_sql, is_conditional, has_data, query, interval, is_incremental
+        verb,
+        tuple(listed),
+        table_sql,
+        view_sql,
+        is_conditional,
+        has_data,
+        query,
+        interval,
+        is_incremental,
+        sort_key,
     )
 
 

@@ -14,14 +14,17 @@ from typing import Any
 from ...catalog.model import Catalog, Definition, Table
 from ...catalog.table_options import TableOptions
 from ...errors import DataError, ProgrammingError
+from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
 from ...sql.classify import StatementKind
+from ...sql.clauses import parse_sort_key
 from ...sql.lexer import Lexeme
 from ...sql.statement import Statement
 from ...sql.words import Words
 from ...storage import duck
 from ..context import Context
 from ..permitting import permission
+from .sort_keys import check_view_sort_key
 
 _NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
 
@@ -59,15 +62,25 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
 
 
 def set_view_options(context: Context, view: Definition, sql: str, action: Sequence[Lexeme]) -> None:
-    """Run `ALTER VIEW … SET (incremental = true)`, or its RESET."""
-    options = TableOptions()
-    if _boolean("incremental", _parse(sql, action, ("incremental",))["incremental"] or "false"):
+    """Run `ALTER VIEW … SET (incremental = true, sorted_by = '…')`, or its RESET."""
+    gateway, options = context.gateway, TableOptions()
+    before = gateway.catalog.options.get(view.key[1:], options)
+    changes = _parse(sql, action, ("incremental", "sorted_by"))
+    settings = before.settings | changes
+    if _boolean("incremental", settings.get("incremental") or "false"):
         from ..incremental.analysis import analyze, query_of  # Late: few databases have such views.
 
         permission.check(context, Statement(query_of(view)))
-        analyze(context.gateway, view)
-        options = TableOptions(built_with=json.dumps(context.connections.transactions.deviating()))
-    _publish(context.gateway, view.key[1:], options)
+        with at_position(None):
+            sort_key = parse_sort_key(settings.get("sorted_by", ""))
+        check_view_sort_key(gateway, analyze(gateway, view), sort_key)
+        deviating = json.dumps(context.connections.transactions.deviating())
+        options = TableOptions(
+            built_with=deviating if "incremental" in changes else before.built_with, sort_key=sort_key
+        )
+    elif changes.get("sorted_by"):
+        raise ProgrammingError("sorted_by applies only to incremental materialized views", sqlstate="22023")
+    _publish(gateway, view.key[1:], options)
 
 
 def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...lazy import dataclass
+from ...sql.sort_keys import SortColumn, SortKey, usable_prefix
 from ...types import Column
 
 if TYPE_CHECKING:
@@ -62,6 +64,22 @@ class ViewDefinition:
     def rows_of(self, relations: Sequence[str]) -> str:
         """`rows` with these in the places of the sources."""
         return filled(self.rows, relations)
+
+    @property
+    def key_names(self) -> dict[str, str]:
+        """Maps the folded name of each column that shows a key unchanged to the name of that key."""
+        keys = {one.name for one in self.keys}
+        return {
+            one.name.lower(): sql for one, sql in zip(self.columns, self.outputs, strict=True) if sql in keys
+        }
+
+    def state_sort_key(self, key: SortKey) -> SortKey:
+        """Translate the view's sort key for its state table, as far as DDL has left its columns usable."""
+        stored: dict[str, SortColumn] = {}
+        for one in key:
+            name = self.key_names.get(one.name.lower(), "")
+            stored.setdefault(name, replace(one, name=name))  # Two columns may show the same key.
+        return usable_prefix(tuple(stored.values()), self.keys)
 
     @property
     def may_be_dirty(self) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.capture import DELTA_COLUMNS, SCHEMA, Key
 from ...errors import DataError, NotSupportedError, ProgrammingError
+from ...sql.sort_keys import SortKey, sort_clause
 from ...storage import settings
 from ...types import Column, quote_identifier, quote_string
 from .merging import DELTA_ID
@@ -99,7 +100,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key) -> int:
     tables = [one.table for one in storage.view.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = [Column("id", "BIGINT"), *storage.merging(storage.unfinished).state_columns]
-    _create(gateway, session, storage.unfinished, columns, largest)
+    _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
     count = _fold(session, storage, storage.unfinished, is_whole=True)
     session.execute(
         f"ALTER TABLE {full_name(storage.unfinished)} RENAME TO {quote_identifier(storage.state)}"
@@ -108,7 +109,12 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
 
 def _create(
-    gateway: Gateway, session: PrimarySession, name: str, columns: Sequence[Column], beside: Table
+    gateway: Gateway,
+    session: PrimarySession,
+    name: str,
+    columns: Sequence[Column],
+    beside: Table,
+    sort_key: SortKey = (),
 ) -> None:
     """Create a table with one shard in each database that has a part of another."""
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
@@ -120,7 +126,9 @@ def _create(
         groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
         place = f"SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
     listed = ", ".join(f"{quote_identifier(one.name)} {one.type}" for one in columns)
-    session.execute(f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) SHARD BY EVENLY {place}")
+    session.execute(
+        f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}SHARD BY EVENLY {place}"
+    )
 
 
 def _fold(session: PrimarySession, storage: ViewStorage, name: str, *, is_whole: bool) -> int:

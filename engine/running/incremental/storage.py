@@ -1,6 +1,6 @@
 """Which tables store an incremental view now.
 
-Their names are digests of the view's definition, of the versions of its tables, and of the settings that it is
+Their names are digests of the view's definition and sort key, its tables' versions, and the settings that it is
 evaluated with. The state's also covers the versions of the delta tables, and is given to it only when it is complete.
 Promises: if a table of that name exists, then it and the deltas add up to the view's query.
 """
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import SCHEMA, Key, delta_name, digest
@@ -22,6 +22,7 @@ from .merging import Merging
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, Definition, Table
+    from ...catalog.table_options import TableOptions
     from ...gateway.gateway import Gateway
 
 
@@ -32,11 +33,12 @@ class ViewStorage:
     state; None until then.
     """
 
-    def __init__(self, catalog: Catalog, view: ViewDefinition, basis: object, settings: Settings) -> None:
+    def __init__(self, catalog: Catalog, view: ViewDefinition, basis: object, options: TableOptions) -> None:
         self.view = view
         self._texts: dict[tuple[bool, bool], str] = {}
-        self.settings = self.relevant(settings)
-        owner = digest((catalog.database_id, basis, self.settings))
+        self.settings = self.relevant(tuple(map(tuple, json.loads(options.built_with))))
+        self.sort_key = view.state_sort_key(options.sort_key)
+        owner = digest((catalog.database_id, basis, self.settings, *map(astuple, self.sort_key)))
         self.deltas = {one.table.key: delta_name(owner, one.table.key) for one in view.sources}
         deltas = [catalog.listed_table(SCHEMA, name) for name in self.deltas.values()]
         self.state = f"state_{digest((owner, [one and one.version for one in deltas]))}"
@@ -104,7 +106,7 @@ class IncrementalViews:
         if view is None or basis != _basis(catalog, definition, view):
             view = analyze(self._gateway, definition)
             self._analyzed[key] = basis, _ = _basis(catalog, definition, view), view
-        return ViewStorage(catalog, view, basis, tuple(map(tuple, json.loads(options.built_with))))
+        return ViewStorage(catalog, view, basis, options)
 
 
 def view_of(catalog: Catalog, key: Key) -> Definition | None:

@@ -108,3 +108,40 @@ def test_the_key_moves_to_groups_and_back():
         assert key_after(both.session, "ALTER TABLE t ON GROUPS (east, west)") == KEY
         assert [key_after(both.groups[name].session()) for name in ("east", "west")] == [KEY, KEY]
         assert key_after(both.session, "ALTER TABLE t ON ALL NODES") == KEY
+
+
+@pytest.mark.sql
+def test_an_incremental_view_is_sorted_by_grouping_columns(session):
+    query = "SELECT count(*) AS n, a % 2 AS odd, id // 20 AS half FROM t GROUP BY odd, half"
+    states = "SELECT sort_key, rows FROM duckraft.sort_keys WHERE table_name LIKE 'state%'"
+    options = "SELECT sql FROM duckraft.definitions WHERE sql LIKE 'ALTER VIEW%'"
+    key_after(
+        session, TABLE, LOAD, f"CREATE INCREMENTAL MATERIALIZED VIEW m SORTED BY (Half DESC) AS {query}"
+    )
+    assert rows(session, states) == [('"k1" DESC', 4)]
+    ((dumped,),) = rows(session, options)
+    for key, sqlstate in {"n": "0A000", "a": "42703", "odd, odd": "42701"}.items():
+        assert error_of(session, f"ALTER MATERIALIZED VIEW m SET SORTED BY ({key})").sqlstate == sqlstate
+    changes = {"ALTER MATERIALIZED VIEW m RESET SORTED BY": (None, None), dumped: ('"k1" DESC', 4)}
+    for number, (sql, state) in enumerate(changes.items()):
+        key_after(session, sql, f"DELETE FROM t WHERE id = {number}", "REFRESH MATERIALIZED VIEW m")
+        assert state in rows(session, states)
+        assert sorted(rows(session, "FROM m")) == sorted(rows(session, query))
+    assert rows(session, options) == [(dumped,)]
+
+
+@pytest.mark.sql
+def test_triggers_see_an_update_of_the_sort_key_as_an_update_and_nothing_of_optimize(session):
+    key_after(session, f"{TABLE} SORTED BY (a)", LOAD, "CREATE TABLE log (event TEXT, a INT)")
+    for event, side in {"INSERT": "NEW", "UPDATE": "NEW", "DELETE": "OLD"}.items():
+        session.execute(
+            f"CREATE TRIGGER on_{event} AFTER {event} ON t REFERENCING {side} TABLE AS changed"
+            f" FOR EACH STATEMENT INSERT INTO log SELECT '{event}', a FROM changed"
+        )
+    key_after(
+        session,
+        "UPDATE t SET a = 2 * a WHERE a IN (-3, -4)",
+        "OPTIMIZE TABLE t",
+        "DELETE FROM t WHERE id = 3",
+    )
+    assert sorted(rows(session, "FROM log")) == [("DELETE", -6), ("UPDATE", -8), ("UPDATE", -6)]
