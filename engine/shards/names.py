@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from ..catalog.model import Table
+from ..sql.lexer import significant
+from ..sql.names import name_at
 from ..storage import duck, shard
 from ..types import quote_identifier
 
@@ -37,3 +39,11 @@ def shard_of_database(name: str) -> int | None:
 def use_shard(connection: duck.Connection, number: int) -> None:
     """Have a connection take a user's own table names for those of one shard. Raises errors.Error."""
     shard.use(connection, number)
+
+
+def table_key_of(full_name: str) -> tuple[str, str] | None:
+    """Return the catalog's key for the full name of a table on a shard, or None for any other name."""
+    match name_at(significant(full_name), 0):
+        case (database, schema, name), _ if shard.number_of(database) is not None:
+            return schema.lower(), name.lower()
+    return None

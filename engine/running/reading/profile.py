@@ -19,11 +19,8 @@ from ...lazy import dataclass
 from ...planner.costs import Cost, Costs, Scans, TableScan, total_scans
 from ...planner.plan import Fragment, Plan, TableSlot
 from ...results.result import Result
-from ...shards.names import shard_table
-from ...sql.lexer import significant
-from ...sql.names import name_at
+from ...shards.names import shard_table, table_key_of
 from ...storage import duck
-from ...storage.shard import number_of
 from ...types import Column, Parameters
 
 _NO_COST = Cost(0, 0.0, 0, 0)
@@ -182,12 +179,11 @@ class _Attribution:
 def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
     """Yield each scan of a shard with the key of its table. A filter right above a scan counts as part of it."""
     scan = operator.children[0] if operator.kind == "FILTER" else operator
-    match name_at(significant(scan.source), 0) if scan.source else None:
-        case (database, schema, name), _ if number_of(database) is not None:
-            yield (schema.lower(), name.lower()), TableScan(scan.own.scanned or 0, operator.own.rows, 1)
-        case _:
-            for child in operator.children:
-                yield from _scans(child)
+    if scan.source and (key := table_key_of(scan.source)) is not None:
+        yield key, TableScan(scan.own.scanned or 0, operator.own.rows, 1)
+    else:
+        for child in operator.children:
+            yield from _scans(child)
 
 
 def _groups(operator: _Operator) -> int | None:
