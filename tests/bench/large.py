@@ -190,7 +190,10 @@ def _catalog_costs(cluster, connection, on, rounds):
 @click.option(
     "--rounds", default=10, show_default=True, type=click.IntRange(min=1), help="Of each measurement."
 )
-def tables(count, rounds):
+@click.option(
+    "--rows", default=TABLE_ROWS, show_default=True, type=click.IntRange(min=0), help="Of each table."
+)
+def tables(count, rounds, rows):
     """Many small keyed tables in little memory, compared with ten. This needs psql."""
     filled = 0
     with (
@@ -200,8 +203,8 @@ def tables(count, rounds):
     ):
         while filled < count:
             _create(connection, f"event{filled}", KEYS["uuid"], on)
-            load(connection, f"event{filled}", KEYS["uuid"], 0, TABLE_ROWS)
+            load(connection, f"event{filled}", KEYS["uuid"], 0, rows)
             filled += 1
             if filled in (FEW_TABLES, count):
                 results = ", ".join([_resident(cluster), *_catalog_costs(cluster, connection, on, rounds)])
-                click.echo(f"{filled} tables of {TABLE_ROWS} rows at {TABLES_MEMORY_LIMIT}: {results}")
+                click.echo(f"{filled} tables of {rows} rows at {TABLES_MEMORY_LIMIT}: {results}")
