@@ -270,6 +270,7 @@ class Session(DeprecatedLookups):
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
         """Run a query once more, for Arrow of these types. What it has to tell was told the first time."""
         notices = self.take_notices()
+        self.context.rerun_for_arrow.append(hash(sql))
         result = self.execute(sql, parameters, arrow=Always(types), written=written)
         self.context.notices.clear()
         self.context.notices.extend(notices)

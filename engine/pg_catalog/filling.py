@@ -72,7 +72,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
         is_shown = shown.definitions == version and shown.databases == names
         if is_shown and not (resized or lacks_views or lacks_functions or is_active):
             return
-        with gateway.asking() as connection:
+        with gateway.estimating() as connection:
             duck.execute(connection, "BEGIN")
             if shown.definitions < 0:
                 _install(connection, gateway.name)

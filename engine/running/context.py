@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from functools import partial
@@ -129,6 +130,8 @@ class Context:
             self._has_more_functions,
             gateway.statistics.estimates,
         )
+        self.rerun_for_arrow = deque[int](maxlen=32)
+        """The hashes of the latest queries whose values would not do. A routed one then starts as Arrow."""
         self.bound_plans: dict[str, Plan] = {}  # Those of which DuckDB was found to take the texts, by query.
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False

@@ -127,6 +127,8 @@ class Prepared:
     is_catalog: bool = False
     has_run: bool = False
     shapes: dict[tuple[tuple[int, ...], bool], Shape] = field(default_factory=dict)
+    last_shape: tuple[object, Shape] | None = None
+    """The shape of its last run, after all that it was derived from."""
     runs: int = 0
     cached: CachedPlan | None = None
     translation: Translation | None = None

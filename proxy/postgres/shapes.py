@@ -56,6 +56,11 @@ def shape_of(
     """That of a statement's rows. keeps: whether it is the same the next time."""
     # Another cursor may have the name that a FETCH gives.
     key = (formats, state.has_iso_intervals)
+    context = state.session.context
+    inputs = (key, tuple(columns), context.gateway.catalog.version, prepared.text)
+    may_repeat = prepared.own is None and not context.temporaries
+    if not keeps and may_repeat and prepared.last_shape is not None and prepared.last_shape[0] == inputs:
+        return prepared.last_shape[1]
     known = prepared.shapes.get(key) if keeps and prepared.own is None else None
     if known is None:
         own = prepared.own
@@ -63,6 +68,7 @@ def shape_of(
         known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
         if keeps and prepared.own is None:
             prepared.shapes[key] = known
+        prepared.last_shape = (inputs, known) if may_repeat else None
     return known
 
 

@@ -315,7 +315,8 @@ def _start_on(context: Context, shard: int, filters: Filters, parameters: Parame
     snapshots = context.connections.snapshots
     connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
-    wants = context.wants_arrow if isinstance(context.wants_arrow, Always | Texts) else None
+    asks = isinstance(context.wants_arrow, Always | Texts) or hash(sql) in context.rerun_for_arrow
+    wants = context.wants_arrow if asks else None
     opening = Opening(connection, sql, parameters, parsed, wants)
     opening.run(is_quick=True)
     return opening.result(text=sql)
