@@ -35,6 +35,7 @@ _LEASE_FACTOR, _MAX_BACKOFFS = 4, 5
 _MIN_COST_S = 0.001
 _RESERVED_S = 0.1
 """After a cheap scan has started, slow lanes leave room for the next one for this long."""
+_GAP_SHARE = 0.25
 
 
 class Quota(NamedTuple):
@@ -46,7 +47,7 @@ class Quota(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Scan:
-    """A scan is one statement's request to run. `slots` is how many scans like it keep all threads busy."""
+    """A scan is one statement's request to run. `slots`, at least 2, is how many like it keep all threads busy."""
 
     role: str
     shape: Hashable
@@ -69,6 +70,8 @@ class _Lane:
     turns: dict[str, float] = field(default_factory=dict)
     """Each role has its next turn at this virtual time."""
     virtual_time: float = 0.0
+    gap_ends_at: float = -math.inf
+    """No waiting scan starts before this time."""
 
     def add(self, scan: Scan) -> None:
         self.turns[scan.role] = max(self.turns.get(scan.role, 0.0), self.virtual_time)
@@ -105,6 +108,7 @@ class Policy:
         self._lanes = [_Lane() for _ in range(len(LANE_BOUNDS_S) + 2)]
         self._estimates_s: dict[Hashable, float] = {}
         self._reserved_until = -math.inf
+        self._last_cheap: Scan | None = None
 
     def try_start(self, scan: Scan, now: float) -> bool:
         """Start a new scan if it has a slot and no other scan is waiting, and return whether it started."""
@@ -133,7 +137,7 @@ class Policy:
         self._release_held()
         started = []
         for lane in self._lanes:
-            while lane.waiting and (scan := self._next(lane, now)) is not None:
+            while lane.waiting and lane.gap_ends_at <= now and (scan := self._next(lane, now)) is not None:
                 cost_s = self._estimates_s.get(scan.shape, LANE_BOUNDS_S[0])
                 lane.charge(scan, cost_s / scan.quota.weight)
                 self.withdraw(scan)
@@ -148,7 +152,7 @@ class Policy:
         scan.lease_ends_at = now + lease_s * _LEASE_FACTOR ** min(overdue // scan.slots, _MAX_BACKOFFS)
         self.running.add(scan)
         if scan.lane == CHEAP:
-            self._reserved_until = now + _RESERVED_S
+            self._last_cheap, self._reserved_until = scan, now + _RESERVED_S
 
     def resume(self, scan: Scan) -> None:
         """Count a paused scan as running again. It never waits, since it holds memory, a snapshot and perhaps locks."""
@@ -156,11 +160,23 @@ class Policy:
         if not scan.is_finished:  # Another thread may have aborted its result.
             self.running.add(scan)
 
-    def finish(self, scan: Scan, duration_s: float) -> None:
+    def finish(self, scan: Scan, duration_s: float, now: float) -> None:
         """Free the slot of a scan that has started, and learn from its duration."""
         scan.is_finished = True
         self.running.discard(scan)
         self._learn(scan.shape, max(duration_s, _MIN_COST_S))
+        if self._needs_gap(scan, now):
+            self._lanes[scan.lane].gap_ends_at = now + _GAP_SHARE * min(duration_s, LANE_BOUNDS_S[1])
+
+    def _needs_gap(self, scan: Scan, now: float) -> bool:
+        """Return whether a lane should idle briefly after a scan, in favor of another role's cheap scans.
+
+        A lane that is down to one slot cannot shrink further, but DuckDB still runs that one scan on all threads.
+        """
+        cheap = self._last_cheap
+        if cheap is None or self._slots(scan, now) > 1:
+            return False
+        return cheap.role != scan.role and cheap.quota.weight >= scan.quota.weight
 
     def _learn(self, shape: Hashable, duration_s: float) -> None:
         # A geometric mean soon forgets an outlier, such as a first run that had to be planned.

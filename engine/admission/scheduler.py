@@ -120,9 +120,9 @@ class Scheduler:
         self._policy.withdraw(scan)
 
     def _dispatch(self) -> None:
-        while self._finished:
-            self._policy.finish(*self._finished.popleft())
         now = time.monotonic()
+        while self._finished:
+            self._policy.finish(*self._finished.popleft(), now)
         for scan in self._policy.dispatch(now):
             self._waiters.pop(scan).set()
         if self._waiters and not self._is_ticking:

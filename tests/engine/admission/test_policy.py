@@ -59,7 +59,7 @@ class Model:
         if one.started_at is None:
             self.policy.withdraw(one.scan)
         else:
-            self.policy.finish(one.scan, one.duration_s)
+            self.policy.finish(one.scan, one.duration_s, self.now)
         one.scan = one.started_at = None
         self._dispatch()
 
@@ -91,6 +91,7 @@ class Model:
         )
         roles.update(one.role for one in waiting if not one.scan.is_held)
         assert all(roles[one.role] == one.quota.limit for one in waiting if one.scan.is_held)
+        lanes.update(at for at, lane in enumerate(self.policy._lanes) if self.now < lane.gap_ends_at)
         assert all(one.scan.is_held or lanes[one.scan.lane] for one in waiting), "a lane idles"
 
 
@@ -148,10 +149,19 @@ def test_a_cheap_scan_or_another_role_passes_a_flood(late):
 
 
 def test_slow_scans_leave_room_while_cheap_ones_arrive():
-    model = Model([*clients(9, "a", "heavy", 0.1), Client("b", "cheap", 0.01)]).run(1)
+    model = Model([*clients(9, "a", "heavy", 0.1), Client("a", "cheap", 0.01)]).run(1)
     model.end(model.clients.pop())
     assert len(model.running()) == 1
     assert len(model.run(0.2).running()) == 2
+
+
+@pytest.mark.parametrize(("role", "weight", "starts"), [("a", 1, 20), ("b", 0.25, 20), ("b", 1, 16)])
+def test_a_flood_leaves_gaps_for_another_role_of_no_lower_priority(role, weight, starts):
+    flood = clients(5, "a", "heavy", 0.195)
+    model = Model([*flood, Client(role, "cheap", 0.01, Quota(weight))]).run(1)
+    before = sum(one.starts for one in flood)
+    model.run(4)
+    assert sum(one.starts for one in flood) - before == starts
 
 
 def test_roles_share_by_weight_however_many_clients_they_have():
@@ -173,7 +183,7 @@ def test_a_paused_scan_lends_its_slot_and_resumes_without_waiting():
     assert (policy.dispatch(GRACE_S / 2), policy.dispatch(GRACE_S)) == ([], [second])
     policy.resume(first)
     assert policy.running == {first, second}
-    policy.finish(first, 1)
+    policy.finish(first, 1, 1)
     policy.resume(first)
     assert policy.running == {second}
 
@@ -181,7 +191,7 @@ def test_a_paused_scan_lends_its_slot_and_resumes_without_waiting():
 def test_the_oldest_estimate_is_forgotten():
     policy = Policy()
     for shape in range(MAX_SHAPES + 1):
-        policy.finish(Scan("a", shape, SLOTS, NORMAL), 0.001)
+        policy.finish(Scan("a", shape, SLOTS, NORMAL), 0.001, 0)
     scans = [Scan("a", shape, SLOTS, NORMAL) for shape in (0, 1)]
     assert all(policy.try_start(scan, 0) for scan in scans)
     assert [scan.lane for scan in scans] == [module.UNKNOWN, CHEAP]

@@ -55,7 +55,7 @@ def one_slot(database, monkeypatch):
 def occupied(database, user="tester"):
     """Counts one scan of a user as running."""
     running, gateway = Running(lambda: None), database.gateway
-    gateway.admission.admit(running, Scan(gateway.access.identity_of(user), "", 1, Quota()), lambda: True)
+    gateway.admission.admit(running, Scan(gateway.access.identity_of(user), "", 2, Quota()), lambda: True)
     try:
         yield
     finally:
