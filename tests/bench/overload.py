@@ -155,7 +155,7 @@ def _responsiveness(connect, port, heavy, seconds):
     for name, latencies_s in zip(probes, results, strict=True):
         yield (
             f"{name}: slowest {max(latencies_s):.3f} s (goal {GOAL_S}), median {statistics.median(latencies_s):.3f} s,"
-            f" slowest after the initial burst {max(latencies_s[1:] or latencies_s):.3f} s"
+            f" {sum(one > GOAL_S for one in latencies_s)} of {len(latencies_s)} too slow"
         )
 
 
