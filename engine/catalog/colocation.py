@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
@@ -22,10 +23,15 @@ def colocated(one: Table, other: Table) -> bool:
     return are_alike(one.strategy, other.strategy)
 
 
+def colocation_key(table: Table) -> object:
+    """Return a hashable value that two tables with shard keys share exactly if they are co-located."""
+    return table.placements, _without_names(table.strategy)
+
+
 def are_alike(one: Strategy, other: Strategy) -> bool:
     """Whether two strategies differ in nothing but the names of their key columns."""
-    first, second = one.to_json(), other.to_json()
-    first.pop("key", None)
-    second.pop("key", None)
-    types = [[column.type for column in strategy.key] for strategy in (one, other)]
-    return first == second and types[0] == types[1]
+    return _without_names(one) == _without_names(other)
+
+
+def _without_names(strategy: Strategy) -> str:
+    return json.dumps({**strategy.to_json(), "key": [column.type for column in strategy.key]}, sort_keys=True)

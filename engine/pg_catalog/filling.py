@@ -8,6 +8,8 @@ Promises: a statement sees the definitions that are in force when it begins. Saf
 from __future__ import annotations
 
 import re
+import threading
+from dataclasses import field
 from weakref import WeakKeyDictionary
 
 from ..errors import ProgrammingError
@@ -41,6 +43,8 @@ class _Shown:
     views: int = -1
     functions: int = -1
     databases: tuple[str, ...] = ()
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    """It is separate from the lock of the system tables, which an alert holds while it counts all tables' rows."""
 
 
 _shown: WeakKeyDictionary[duck.Connection, _Shown] = WeakKeyDictionary()
@@ -60,8 +64,8 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
 
 def _refresh(gateway: Gateway, sql: str, session: str) -> None:
-    with gateway.system_lock:
-        shown = _shown.setdefault(gateway.instance, _Shown())
+    shown = _shown.setdefault(gateway.instance, _Shown())
+    with shown.lock:
         version = gateway.catalog.version
         measures = _BYTES.search(sql) is not None
         resized = measures or _COUNTS.search(sql) is not None

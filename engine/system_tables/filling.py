@@ -61,7 +61,11 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> Non
     remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
     fetched = _listed(gateway, remote)
     with gateway.system_lock, gateway.asking(about_rows=asks_shards) as connection:
-        of_shards = shards.contents(gateway, connection) if asks_shards else ()
+        of_shards = (
+            shards.contents(gateway, connection, shards.OF_SHARDS if "" in names else names)
+            if asks_shards
+            else ()
+        )
         listed = _listed(gateway, (name for name in names if name not in remote))
         _fill(connection, (*of_shards, *listed, *fetched))
 

@@ -6,10 +6,11 @@ asks DuckDB.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
-from ..catalog.colocation import colocated
+from ..catalog.colocation import colocation_key
 from ..catalog.model import Table
 from ..errors import Error
 from ..shards.definitions import row_counts
@@ -99,11 +100,12 @@ _NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_KNOWN} WHERE false"
 _T = TypeVar("_T")
 
 
-def contents(gateway: Gateway, connection: duck.Connection) -> tuple[Content, ...]:
-    """The tables as they are at this moment, and the view made anew if it has to be."""
+def contents(gateway: Gateway, connection: duck.Connection, names: Collection[str]) -> list[Content]:
+    """Return the current rows of those tables that are named, and renew the view if it is named and outdated."""
+    if "statistics" in names:
+        of_one_catalog(gateway, lambda: _show_statistics(gateway, connection))
     rows = of_one_catalog(gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables()))
-    of_one_catalog(gateway, lambda: _show_statistics(gateway, connection))
-    tables = table_rows(gateway, gateway.catalog.ready_tables(), rows)
+    tables = table_rows(gateway, gateway.catalog.ready_tables(), rows) if "tables" in names else []
     if gateway.catalog.grouped:
         from .grouped import (  # Late: few databases have groups.
             shard_rows_over_groups,
@@ -114,10 +116,8 @@ def contents(gateway: Gateway, connection: duck.Connection) -> tuple[Content, ..
         in_groups = shard_rows_over_groups(gateway, grouped)
         rows = sorted(rows + in_groups, key=_name)
         tables = sorted(tables + table_rows_over_groups(gateway, grouped, in_groups), key=_name)
-    return (
-        (_TABLES.definition, "tables", tables),
-        (_SHARDS.definition, "shards", rows),
-    )
+    filled = ((_TABLES, tables), (_SHARDS, rows))
+    return [(table.definition, table.name, found) for table, found in filled if table.name in names]
 
 
 def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
@@ -195,11 +195,15 @@ def _name(row: Row) -> tuple[str, str]:
 
 def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:
     """The rows of `duckraft.tables` about these tables. shards: what `shard_rows` says of them."""
-    catalog = gateway.catalog
+    counts, colocated = Counter[tuple[str, str]](), defaultdict[object, list[Table]](list)
+    for row in shards:
+        counts[_name(row)] += row[7] or 0
+    for other in gateway.catalog.ready_tables():
+        if other.shard_key:
+            colocated[colocation_key(other)].append(other)
     rows: list[Row] = []
     for table in tables:
-        count = sum(row[7] for row in shards if (row[0], row[1]) == (table.schema, table.name))
-        together = [other.name for other in catalog.ready_tables() if colocated(table, other)]
+        together = [other.name for other in colocated[colocation_key(table)] if other is not table]
         rows.append(
             (
                 table.schema,
@@ -212,7 +216,7 @@ def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row])
                 together,
                 table.version,
                 table.replication or None,
-                count,
+                counts[table.key],
             )
         )
     return rows

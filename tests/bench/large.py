@@ -182,7 +182,8 @@ def _catalog_costs(cluster, connection, on, rounds):
         connection.execute("DROP TABLE probe")
     for name, costs in {"CREATE TABLE": creates, r"first \d after it": firsts, r"next \d": seconds}.items():
         elapsed_ms, cpu_ms = zip(*costs, strict=True)
-        yield f"{name} {statistics.median(elapsed_ms):.0f} ms ({statistics.mean(cpu_ms):.0f} ms of CPU)"
+        mean_ms = statistics.mean(cpu_ms)
+        yield f"{name} {statistics.median(elapsed_ms):.0f} ms (at most {max(elapsed_ms):.0f}, CPU {mean_ms:.0f})"
 
 
 @large.command()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -35,3 +36,9 @@ def test_only_a_query_for_bytes_measures_each_table(empty, monkeypatch):
         patched.setattr(empty.session.context.gateway.statistics, "bytes_of", None)
         assert empty("SELECT reltuples FROM pg_class WHERE relname = 't'") == [(50,)]
     assert 50_000 <= empty("SELECT pg_table_size('t')")[0][0] < 60_000
+
+
+def test_it_does_not_wait_for_the_system_tables(empty):
+    empty("CREATE TABLE t (a INT)")
+    with ThreadPoolExecutor() as pool, empty.session.context.gateway.system_lock:
+        assert pool.submit(empty, "SELECT relnatts FROM pg_class WHERE relname = 't'").result(60) == [(1,)]
