@@ -64,7 +64,11 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> Non
         gateway.system_lock,
         gateway.estimating() if asks_shards else gateway.asking(about_rows=False) as connection,
     ):
-        of_shards = shards.contents(gateway, connection) if asks_shards else ()
+        of_shards = (
+            shards.contents(gateway, connection, shards.OF_SHARDS if "" in names else names)
+            if asks_shards
+            else ()
+        )
         listed = _listed(gateway, (name for name in names if name not in remote))
         _fill(connection, (*of_shards, *listed, *fetched))
 
