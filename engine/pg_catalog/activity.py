@@ -17,7 +17,7 @@ from .layout import SCHEMA as S
 from .roles import SYSTEM_ROLE, role_oid
 from .static import Columns, columns
 
-_STATES = {"waiting": "active", "failed in transaction": "idle in transaction (aborted)"}
+_STATES = {"queued": "active", "waiting": "active", "failed in transaction": "idle in transaction (aborted)"}
 _OID = f"(SELECT oid FROM {S}.pg_database WHERE datname = {DATABASE})"
 
 

@@ -32,6 +32,7 @@ from ...access.verifiers import Verifier
 from ...catalog.model import Catalog
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.own_settings import OWN
+from ...gateway.table_format import check_upgraded
 from ...results.result import Result
 from ...sql.lexer import significant
 from ...sql.statement import Statement
@@ -80,8 +81,10 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
             control.check_same(context.client)  # Whoever it was may be gone since the statement began.
         after = _Change(context.gateway.catalog, access, who).after(context, change)
         _check_built_in(access, after)
-        if who is not None:
-            _check_keeps_limit(access, after, context.client.identity)
+        if who is not None and (option := after.raised_allowance(access, context.client.identity)):
+            raise _denied(f"a role cannot raise its own {option}")
+        if after.has_quotas and not access.has_quotas:
+            check_upgraded(context.gateway, "limit or prioritize", "roles")
         if access.has_users and context.gateway.server is not None:
             addresses = [listener.address for listener in context.gateway.server.listeners()]
             check_exposure(map(_host, addresses), after.has_users, told=False)
@@ -117,19 +120,6 @@ def _check_built_in(before: Access, after: Access) -> None:
             sqlstate="42939",
             hint="Use GRANT BACKUP ON SYSTEM to give its privilege to another role.",
         )
-
-
-def _check_keeps_limit(before: Access, after: Access, identity: str) -> None:
-    """Refuse a change that lifts the STATEMENT LIMIT of whoever makes it, also by way of a membership."""
-    old, new = (
-        next(
-            (one.statement_limit_ms(role.name) for role in one.roles.values() if role.identity == identity),
-            None,
-        )
-        for one in (before, after)
-    )
-    if old is not None and (new is None or new > old):
-        raise _denied("a role cannot raise its own STATEMENT LIMIT")
 
 
 def _host(address: str) -> str:

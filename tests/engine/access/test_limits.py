@@ -11,6 +11,7 @@ from duckraft.engine.access.codec import access_from_json, access_to_json
 from duckraft.engine.coordination import locks as leased
 from duckraft.engine.coordination.store import Put, Transaction
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import waiting
@@ -135,3 +136,20 @@ def test_a_role_cannot_lift_its_own_statement_limit(
     assert access_from_json(access_to_json(database.catalog.access)) == database.catalog.access
     run(session, "ALTER USER bob SUPERUSER")
     assert bob.context.timeout_s is None
+
+
+@pytest.mark.parametrize("option", ["CONCURRENCY LIMIT 2", "PRIORITY LOW"])
+def test_a_role_cannot_raise_its_own_quota(session: Session, as_user: As, option: str) -> None:
+    run(session, f"ALTER ROLE staff {option}", "GRANT MANAGE USERS ON SYSTEM TO bob")
+    for sql in ("ALTER ROLE staff CONCURRENCY LIMIT 3 PRIORITY NULL", "REVOKE staff FROM bob"):
+        assert refused(as_user("bob"), sql) == "42501"
+    assert refused(as_user("bob"), f"ALTER USER eve {option}") == ""
+
+
+def test_quotas_need_all_nodes_to_be_upgraded(
+    database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(database.gateway.shared(NodeFormats), "reported", lambda: {"n2": 14})
+    assert refused(session, "ALTER ROLE staff PRIORITY LOW") == "55000"
+    assert refused(session, "CREATE USER ada CONCURRENCY LIMIT 1") == "55000"
+    assert refused(session, "ALTER ROLE staff PRIORITY NULL") == ""
