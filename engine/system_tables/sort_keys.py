@@ -53,7 +53,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.homes}:
-        with gateway.asking() as connection:
+        with gateway.estimating() as connection:
             for stored in (one for one in tables_on(connection, number) if one.key in tables):
                 interruption.check()
                 terms = sort_terms(tables[stored.key].sort_key, tables[stored.key].columns)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import mmap
 import tempfile
+from bisect import bisect_left
 from collections.abc import Container, Mapping
 from contextlib import suppress
 from dataclasses import field
@@ -28,6 +29,7 @@ _OFFSET = np.uint64((1 << SEGMENT_BITS) - 1)
 _MAPPED_ROWS = 1 << 20
 """Shorter runs stay on the heap, because every mapping holds a file descriptor."""
 _MERGED_ROWS = 4096
+_FEW_HASHES = 4
 _GROWTH = 4
 """A run is merged into its predecessor unless that is longer than `_MERGED_ROWS` and so many times its own length."""
 
@@ -58,15 +60,19 @@ class HashRuns:
 
     def rowids(self, hashes: Words, limit: int) -> list[int] | None:
         """Return the rowids that may have one of the hashes, or None if there are more than `limit`."""
-        lowest, found = np.sort(hashes & ~_OFFSET), set[int]()
+        lowest, found = hashes & ~_OFFSET, set[int]()
+        if len(lowest) > _FEW_HASHES:
+            lowest.sort()
         for number, runs in self.segments.items():
             for run in runs:
-                hits = lowest[_has(run, lowest)]
-                for start, end in zip(
-                    run.searchsorted(hits), run.searchsorted(hits | _OFFSET, "right"), strict=True
-                ):
-                    offsets = run[start : min(end, start + limit + 1)] & _OFFSET
-                    found.update((offsets + np.uint64(number << SEGMENT_BITS)).tolist())
+                # NumPy's search releases the interpreter lock, which costs a busy server more than a few lookups do.
+                hits, words = lowest if len(lowest) <= _FEW_HASHES else lowest[_has(run, lowest)], run.data
+                for low in hits.tolist():
+                    start = bisect_left(words, low)
+                    end = bisect_left(
+                        words, low + (1 << SEGMENT_BITS), start, min(len(words), start + limit + 1)
+                    )
+                    found.update(word - low + (number << SEGMENT_BITS) for word in words[start:end])
                     if len(found) > limit:
                         return None
         return sorted(found)
