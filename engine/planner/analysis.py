@@ -168,7 +168,10 @@ def _scope_of(node: exp.Table) -> exp.Expr:
     """
     parent = node.parent or node
     if isinstance(parent, (exp.From, exp.Join)) and isinstance(parent.parent, (exp.Select, exp.Update)):
-        return parent.parent
+        # A PIVOT after a join applies to all that is joined so far.
+        joins = parent.parent.args.get("joins") or ()
+        if not any(one.args.get("pivots") for one in (node, *joins, *(join.this for join in joins))):
+            return parent.parent
     return parent
 
 

@@ -35,7 +35,7 @@ def own_filters(analysis: Analysis, ref: TableRef, portable: Portable | None = N
     portable: None to take plain comparisons only, as sqlglot writes them.
     """
     scope = ref.scope
-    if not isinstance(scope, exp.Select) or is_ranked(ref, scope) or ref.node.args.get("pivots"):
+    if not isinstance(scope, exp.Select) or is_ranked(ref, scope):
         return []
     found: list[exp.Expr] = []
     kept = not null_supplying(ref, scope)
