@@ -68,6 +68,7 @@ _NAMES_BY_STRING = re.compile(
     rf"|\s*show\s+(?:{'|'.join(UNRESERVED_LISTS)})\b"
 )
 """What may write the name of its table as a string, which DuckDB takes, or as the word of a list."""
+_REMEMBERED_RERUNS = 32
 _ASKS_WITHIN = 20_000
 """Behind so many characters there are only values."""
 
@@ -270,7 +271,7 @@ class Session(DeprecatedLookups):
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
         """Run a query once more, for Arrow of these types. What it has to tell was told the first time."""
         notices = self.take_notices()
-        self.context.rerun_for_arrow.append(hash(sql))
+        self.context.rerun_for_arrow = (hash(sql), *self.context.rerun_for_arrow)[:_REMEMBERED_RERUNS]
         result = self.execute(sql, parameters, arrow=Always(types), written=written)
         self.context.notices.clear()
         self.context.notices.extend(notices)

@@ -213,7 +213,7 @@ class Result:
         if not self._values_will_do():
             self._run_again(again)
             return False
-        return not self.streaming and length_hint(self._ahead) <= most_rows
+        return self._source is None and length_hint(self._ahead) <= most_rows
 
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
         """The frame, or arrays by name, that `take` makes of all rows, where `waits_in_duckdb`. Raises errors.Error."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from functools import partial
@@ -87,6 +86,8 @@ class Context:
     """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
+    rerun_for_arrow: tuple[int, ...] = ()
+    """The hashes of the latest queries whose values would not do. A routed one then starts as Arrow."""
     may_queue = False
     """The session sets this until its statement has passed admission control (`admission.py`)."""
     group_ddl: GroupDdl | None = None
@@ -130,8 +131,6 @@ class Context:
             self._has_more_functions,
             gateway.statistics.estimates,
         )
-        self.rerun_for_arrow = deque[int](maxlen=32)
-        """The hashes of the latest queries whose values would not do. A routed one then starts as Arrow."""
         self.bound_plans: dict[str, Plan] = {}  # Those of which DuckDB was found to take the texts, by query.
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False

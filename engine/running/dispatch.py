@@ -497,6 +497,8 @@ def _run_unknown(
 def _may_read_rows(context: Context, statement: Statement) -> bool:
     """Whether it may need what memtables have, other than through a query's snapshot, which flushes them itself."""
     sql = statement.text
+    if statement.kind is StatementKind.PREPARED:
+        return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
     if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
         from .dml.batch_targets import source_tables  # Late: it needs the planner.
 

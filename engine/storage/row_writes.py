@@ -94,7 +94,10 @@ class RowWrites:
 
     def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
         """As few statements as possible that have the same effect, with their parameters."""
-        for fields, rows in self._changes().items():
+        changes: dict[tuple[Field, ...], list[Sequence[Any]]] = {}
+        for key, values in self.changes().items():
+            changes.setdefault(tuple(values), []).append((*values.values(), *key))
+        for fields, rows in changes.items():
             if len(rows) == 1:  # DuckDB plans no join for it.
                 yield _by_key(table, self.key, fields), _bindable(rows[0])
             else:
@@ -106,18 +109,9 @@ class RowWrites:
         for fields, rows in self._inserts():
             yield batch_insert(table, fields, rows)
 
-    def changes(self) -> Iterator[tuple[tuple[Field, ...], str, list[Any]]]:
-        """Yield each set of updated columns, with a query for their values and keys. Deleted rows have no columns."""
-        for fields, rows in self._changes().items():
-            yield fields, _unnested(fields + self.key), _columns(rows)
-
-    def _changes(self) -> dict[tuple[Field, ...], list[Sequence[Any]]]:
-        changes: dict[tuple[Field, ...], list[Sequence[Any]]] = (
-            {(): [*self._deleted]} if self._deleted else {}
-        )
-        for key, values in self._updated.items():
-            changes.setdefault(tuple(values), []).append((*values.values(), *key))
-        return changes
+    def changes(self) -> dict[Key, Values]:
+        """Return the new values of the updated rows by their keys. A deleted row has none."""
+        return {**{key: {} for key in self._deleted}, **self._updated}
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
         for fields, rows in groupby(self._inserted.values(), key=tuple):
@@ -127,6 +121,11 @@ class RowWrites:
 def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
     """One INSERT for some rows, at least one, and its parameters."""
     return f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
+
+
+def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
+    """Return a query for some rows, at least one, and its parameters."""
+    return _unnested(fields), _columns(rows)
 
 
 def is_logged(sql: str) -> bool:

@@ -170,7 +170,7 @@ class WriteSet:
             table.writes.update(key, {layout.fields[at]: row[at] for at in changed})
         if key:
             table.rows[key] = row
-        self.size_bytes += 2 * ENTRY_BYTES + size_of(row or old or key)
+        self.size_bytes += 2 * ENTRY_BYTES + max(size_of(row or key), size_of(old or ()))
 
     def append(self, table: TableKey, batches: Batches) -> None:
         """Insert rows whose keys are known to be free."""

@@ -23,11 +23,12 @@ from unittest.mock import patch
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.connections.memtable_overlay import overlay_memtables
+from duckraft.engine.gateway.connections import memtable_overlay
+from duckraft.engine.gateway.connections.memtable_overlay import MemtableOverlay
 from duckraft.engine.running.dml.point.tables import describe
 from duckraft.engine.shards.looking import look
 from duckraft.engine.storage import duck, operations, shard
-from duckraft.engine.storage.row_writes import RowFilter, RowWrites
+from duckraft.engine.storage.row_writes import RowFilter
 from duckraft.engine.transactions.row_cache import RowCache
 from duckraft.engine.transactions.write_set import UNKNOWN, WriteSet
 
@@ -89,7 +90,9 @@ class Simulation:
             Bug.FILTER_IGNORES_OLD_ROWS: patch.object(
                 WriteSet, "put", lambda writes, layout, key, _, *rest: put(writes, layout, key, None, *rest)
             ),
-            Bug.OVERLAY_KEEPS_CHANGED_ROWS: patch.object(RowWrites, "changes", return_value=()),
+            Bug.OVERLAY_KEEPS_CHANGED_ROWS: patch.object(
+                memtable_overlay, "_after_changes", lambda _, stored, *__: stored
+            ),
             Bug.FILL_IGNORES_CHANGES: patch.object(
                 RowCache, "_generation", property(lambda _: 0, lambda *_: None), create=True
             ),
@@ -192,7 +195,7 @@ class Simulation:
                 self._is_flushing = False
                 if unflushed is not None:
                     self.counts["overlay"] += 1
-                    overlay_memtables(reader, self._gateway.catalog, [0], {0: unflushed})
+                    MemtableOverlay(reader, self._gateway.catalog, [0], {0: unflushed}).show()
                 found = sorted(reader.execute(f"FROM t WHERE {field[0]} = {value}").fetchall())
         finally:
             self._is_flushing = False

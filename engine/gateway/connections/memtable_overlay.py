@@ -8,7 +8,7 @@ All of this is created inside the DuckDB transaction of the query's snapshot, wh
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from ...catalog.model import Catalog, Table
@@ -17,51 +17,83 @@ from ...shards.binding import ROWS_PREFIX, rows_name
 from ...shards.names import shard_table
 from ...sql.target import find_target
 from ...storage import duck, operations
-from ...storage.row_writes import RowWrites
+from ...storage.row_writes import RowWrites, rows_query
 from ...transactions.write_set import WriteSet
 from ...types import Parameters, quote_identifier
+from .reach import reached
 
 
-def overlay_memtables(
-    connection: duck.Connection, catalog: Catalog, numbers: Collection[int], unflushed: Mapping[int, WriteSet]
-) -> None:
-    """Have the gateway's views include these writes. numbers: the shards of the snapshot. Raises errors.Error."""
-    written = {key for writes in unflushed.values() for key in writes.table_keys}
-    for table in (catalog.tables[key] for key in written if key in catalog.tables):
-        branches = (
-            _rows_on(connection, table, shard, unflushed.get(number, WriteSet()))
-            for shard, number in enumerate(table.placements)
-            if number in numbers
-        )
-        view = quote_identifier(rows_name(table))
-        duck.execute(connection, f"CREATE TEMP VIEW {view} AS {' UNION ALL '.join(branches)}")
+class MemtableOverlay:
+    """The overlay of one snapshot. numbers: its shards. unflushed: the writes that it lacks, by shard."""
+
+    def __init__(
+        self,
+        connection: duck.Connection,
+        catalog: Catalog,
+        numbers: Collection[int],
+        unflushed: Mapping[int, WriteSet],
+    ) -> None:
+        self._connection = connection
+        self._catalog = catalog
+        self._writes = {number: unflushed.get(number, WriteSet()) for number in numbers}
+        self._missing = catalog.tables.keys() & {key for one in unflushed.values() for key in one.table_keys}
+
+    def show(self, sql: str | None = None) -> None:
+        """Create the views of the tables that a query may read, or of all. Raises errors.Error."""
+        tables = [self._catalog.tables[key] for key in self._missing]
+        for table in tables if sql is None else reached(sql, self._catalog, tables):
+            branches = (
+                _rows_on(self._connection, table, shard, self._writes[number])
+                for shard, number in enumerate(table.placements)
+                if number in self._writes
+            )
+            view = quote_identifier(rows_name(table))
+            duck.execute(self._connection, f"CREATE TEMP VIEW {view} AS {' UNION ALL '.join(branches)}")
+            self._missing.remove(table.key)
 
 
 def _rows_on(connection: duck.Connection, table: Table, shard: int, writes: WriteSet) -> str:
     """Return a query for the rows of one shard of a table, as these writes leave them."""
-    stored, names = shard_table(table, shard), [quote_identifier(column.name) for column in table.columns]
-
-    def select(updated: Collection[str], joins: str) -> str:
-        columns = ", ".join(f"{'changed' if name in updated else 'stored'}.{name}" for name in names)
-        return f"SELECT {columns} FROM {stored} AS stored{joins}"
-
+    names = [quote_identifier(column.name) for column in table.columns]
+    stored = f"SELECT {', '.join(names)} FROM {shard_table(table, shard)}"
     if table.key not in writes.table_keys:
-        return select((), "")
+        return stored
     points = next(
         (one.writes for one in writes.tables.values() if one.layout.table == table.key), RowWrites(())
     )
-    key, excluded, branches = ", ".join(name for name, _ in points.key), "", []
-    for fields, query, parameters in points.changes():
-        changed = _create(connection, query, parameters)
-        excluded += f" ANTI JOIN {changed} USING ({key})"
-        if fields:
-            branches.append(select(dict(fields), f" JOIN {changed} AS changed USING ({key})"))
-    inserted = _create(connection, f"{select((), '')} LIMIT 0")
+    inserted = _create(connection, f"{stored} LIMIT 0")
     for sql, parameters in points.inserts(inserted):
         duck.execute(connection, sql, parameters)
     for operation in writes.batches[table.key].operations() if table.key in writes.batches else ():
         operations.apply(connection, replace(operation, sql=_into(inserted, operation.sql)))
-    return " UNION ALL ".join([select((), excluded), *branches, f"SELECT * FROM {inserted}"])
+    return f"{_after_changes(connection, stored, names, points)} UNION ALL SELECT * FROM {inserted}"
+
+
+def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str], writes: RowWrites) -> str:
+    """Return a query for the rows of another after the updates and deletes. names: its quoted columns."""
+    if not (changes := writes.changes()):
+        return stored
+    updated = list({field for values in changes.values() for field in values})
+    fields = [
+        ("is_deleted", "BOOLEAN"),
+        *((f"key{at}", kind) for at, (_, kind) in enumerate(writes.key)),
+        *((f"value{at}", kind) for at, (_, kind) in enumerate(updated)),
+        *((f"is_set{at}", "BOOLEAN") for at in range(len(updated))),
+    ]
+    rows = [
+        (not values, *key, *map(values.get, updated), *(field in values for field in updated))
+        for key, values in changes.items()
+    ]
+    matches = " AND ".join(f"stored.{name} = changed.key{at}" for at, (name, _) in enumerate(writes.key))
+    join = f"JOIN {_create(connection, *rows_query(fields, rows))} AS changed ON {matches}"
+    columns = {name: f"stored.{name}" for name in names} | {
+        name: f"CASE WHEN changed.is_set{at} THEN changed.value{at} ELSE stored.{name} END"
+        for at, (name, _) in enumerate(updated)
+    }
+    return (
+        f"SELECT * FROM ({stored}) AS stored ANTI {join} UNION ALL"
+        f" SELECT {', '.join(columns.values())} FROM ({stored}) AS stored {join} WHERE NOT changed.is_deleted"
+    )
 
 
 def _create(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:

@@ -31,6 +31,7 @@ from ...transactions.writer import ShardWriter
 
 if TYPE_CHECKING:
     from ...storage.row_writes import Filters
+    from .memtable_overlay import MemtableOverlay
     from .session_connections import SessionConnections
 
 
@@ -60,8 +61,8 @@ class SessionSnapshots:
         self.layout = 0
         """The number of the layout in force when the snapshots were taken that are held."""
         self._commits_seen = -1
-        self.is_overlaid = False
-        """Whether the snapshot lacks committed writes that only the gateway's views show (`memtable_overlay.py`)."""
+        self.overlay: MemtableOverlay | None = None
+        """The committed writes that the snapshot lacks, if any. Its queries must show them, and read only views."""
 
     @property
     def _explicit(self) -> Transaction | None:
@@ -259,29 +260,30 @@ class SessionSnapshots:
         with self._shared.frozen(numbers):
             self._begin_reading(reader, numbers)
 
-    def begin_overlaid(self, numbers: Collection[int], filters: Filters) -> None:
-        """As `begin_together`, for a query of the gateway's views, without waiting for a checkpoint."""
+    def read_overlaid(self, numbers: Collection[int], filters: Filters, run: Callable[[], None]) -> None:
+        """As `read_together`, for a query of the gateway's views, without waiting for a checkpoint."""
         with self._overlaying(numbers, filters):
-            pass
+            overlay = self.overlay
+        try:
+            if overlay is not None:
+                overlay.show()
+            run()
+        except BaseException:
+            self.end_reading()
+            raise
 
     @contextmanager
     def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
-        """Run the block at the moment of the snapshot, and yield the number of its last commit."""
+        """Begin a snapshot, run the block at its moment, and yield the number of its last commit."""
         self._admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):
             self._begin_reading(reader, numbers)
-            catalog = self._shared.catalog()
-            yield commits
-        if unflushed and catalog is not None:
-            from .memtable_overlay import overlay_memtables  # Late: few queries meet a checkpoint.
+            if unflushed and (catalog := self._shared.catalog()) is not None:
+                from .memtable_overlay import MemtableOverlay  # Late: few queries meet a checkpoint.
 
-            self.is_overlaid = True
-            try:
-                overlay_memtables(reader, catalog, numbers, unflushed)
-            except BaseException:
-                self.end_reading()
-                raise
+                self.overlay = MemtableOverlay(reader, catalog, numbers, unflushed)
+            yield commits
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""
@@ -387,7 +389,7 @@ class SessionSnapshots:
     def leave(self, connection: duck.Connection) -> None:
         """A connection was given away, with its snapshot."""
         if self._reading is connection:
-            self._reading, self.is_overlaid = None, False
+            self._reading = self.overlay = None
 
     def disown(self, connection: duck.Connection) -> None:
         """A writer's connection has left the session: ending the snapshots must not commit its transaction."""
@@ -450,8 +452,8 @@ class SessionSnapshots:
 
     def _ending(self, verb: str) -> str:
         """Return the statement that ends the snapshot. An overlay must not outlive it."""
-        was_overlaid, self.is_overlaid = self.is_overlaid, False
-        return "ROLLBACK" if was_overlaid else verb
+        overlay, self.overlay = self.overlay, None
+        return verb if overlay is None else "ROLLBACK"
 
     def _begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         self.end_reading()

@@ -81,7 +81,8 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         return None
     context.connections.keep_profile(is_wanted=sql.endswith(PROFILED))
     connection = context.connections.gateway
-    if context.connections.snapshots.is_overlaid:
+    if (overlay := context.connections.snapshots.overlay) is not None:
+        overlay.show(sql)
         text = sql
     else:
         text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)

@@ -26,7 +26,7 @@ def run_narrowed(
 
     shard: the only one that it reads, or None. run: starts a text, on a snapshot that it takes or that is held.
     """
-    if context.connections.snapshots.is_overlaid or not _may_help(context, sql, shard):
+    if context.connections.snapshots.overlay is not None or not _may_help(context, sql, shard):
         return None
     stores = list(context.gateway.transactions.stores.values())
     epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)

@@ -442,6 +442,10 @@ def stream(context: Context, connection: duck.Connection, sql: str, parameters: 
 def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
     if plan.tier is Tier.LOCAL and not _tables_read(context, plan, sql):
         return stream(context, context.connections.gateway, sql, parameters)
+    snapshots = context.connections.snapshots
+    if snapshots.is_held and snapshots.overlay is not None:
+        snapshots.overlay.show(sql)
+        return _run_over_views(context, sql, parameters)
     filters = _filters(context, plan, sql, parameters)
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
@@ -490,12 +494,7 @@ def _run_overlaid(
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.execution.measure = None  # Another text runs than the plan's.
     opening = _opening(context, connection, sql, parameters)
-    snapshots.begin_overlaid(shards, filters)
-    try:
-        opening.run()
-    except BaseException:
-        snapshots.end_reading()
-        raise
+    snapshots.read_overlaid(shards, filters, opening.run)
     return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 

@@ -19,6 +19,7 @@ TABLES = {
     "CREATE TABLE log (tenant INT, line TEXT)": " SHARD BY HASH (tenant)",
     "CREATE VIEW totals AS SELECT tenant, count(*) AS n FROM t GROUP BY ALL": "",
     "INSERT INTO t SELECT i, i % 3, 'old', i FROM range(100) AS r(i)": "",
+    "PREPARE counted AS SELECT count(*) FROM t WHERE tenant = $1": "",
 }
 QUERIES = [
     "SELECT * FROM t ORDER BY id",
@@ -27,6 +28,8 @@ QUERIES = [
     "SELECT * FROM totals ORDER BY ALL",
     "SELECT count(*), max(line) FROM log WHERE tenant = 7",
     "SELECT count(*) FROM log JOIN t USING (tenant)",
+    "SELECT count(*) FROM t UNPIVOT (id FOR kind IN (id, tenant)) WHERE id = 7",
+    "EXECUTE counted (3 + 4)",
 ]
 
 

@@ -1,0 +1,28 @@
+"""Rows look the same whether they leave as values or as Arrow, and a repeated query runs once."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import pytest
+
+from duckraft.engine.session import Session
+from duckraft.proxy.postgres import messages as m
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "count", "reruns"),
+    [
+        ("TIMESTAMP", "2026-01-02 03:04:05.5", 2, 0),
+        ("DATE", "0044-03-15", 300, 0),
+        ("TIMESTAMP", "infinity", 2, 1),
+        ("INTERVAL", "1 mon", 2, 1),
+    ],
+)
+def test_a_routed_query_is_rerun_for_arrow_at_most_once(client, kind, text, count, reruns):
+    client.say(m.Query(f"CREATE TABLE e (k INT, v {kind}) SHARD BY HASH (k)"))
+    client.say(m.Query(f"INSERT INTO e SELECT 1, '{text}' FROM range({count})"))
+    with patch.object(Session, "_execute_again", autospec=True, side_effect=Session._execute_again) as again:
+        answers = {client.say(m.Query("SELECT v FROM e WHERE k = 1")) for _ in range(4)}
+    assert answers == {f"T {f'D({text}) ' * count}C(SELECT {count}) ZI"}
+    assert again.call_count == reruns
