@@ -9,6 +9,7 @@ Leaves to others: how many things may run at a time (the server bounds its conne
 from __future__ import annotations
 
 import queue
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -18,6 +19,10 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.threads import start_thread
 
 Work = Callable[[], None]
+
+CROWD, CROWD_SWITCH_S = 32, 0.01
+"""While more workers are busy, Python's switch interval is this long. Each thread that waits for the interpreter lock
+wakes up once per interval, and at a node's 0.5 ms, 200 such threads kept the lock's holder off the CPU for seconds."""
 
 
 class Workers:
@@ -35,6 +40,8 @@ class Workers:
         self._threads: set[threading.Thread] = set()
         self._owed: deque[Work] = deque()
         """What no thread could be started for."""
+        self._usual_switch_s: float | None = None
+        """The switch interval to restore when the crowd is gone."""
         self.start(_do_nothing)
 
     @property
@@ -51,6 +58,16 @@ class Workers:
         """Run `work` in another thread. What it raises is told by `threading.excepthook`."""
         with self._lock:
             self._begin(work)
+            self._adapt_switch_interval()
+
+    def _adapt_switch_interval(self) -> None:
+        is_crowded = len(self._threads) - self._idle > CROWD and not self._closed
+        if is_crowded and self._usual_switch_s is None:
+            self._usual_switch_s = sys.getswitchinterval()
+            sys.setswitchinterval(CROWD_SWITCH_S)
+        elif not is_crowded and self._usual_switch_s is not None:
+            sys.setswitchinterval(self._usual_switch_s)
+            self._usual_switch_s = None
 
     def try_again(self) -> None:
         """Start what no thread could be started for, if there can be one now."""
@@ -79,6 +96,7 @@ class Workers:
             for _ in range(self._idle):
                 self._given.put(None)
             self._idle = 0
+            self._adapt_switch_interval()
         for thread in threads:
             thread.join()
 
@@ -102,6 +120,7 @@ class Workers:
             if self._closed:
                 return None
             self._idle += 1
+            self._adapt_switch_interval()
         while True:
             with suppress(queue.Empty):
                 return self._given.get(timeout=self._idle_s)
@@ -117,6 +136,4 @@ def _do_nothing() -> None:
 
 
 def _told() -> threading.ExceptHookArgs:
-    import sys
-
     return threading.ExceptHookArgs((*sys.exc_info(), threading.current_thread()))

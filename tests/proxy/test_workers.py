@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 
 import pytest
 
-from duckraft.proxy.workers import Workers
+from duckraft.proxy.workers import CROWD, CROWD_SWITCH_S, Workers
 
+from ..engine.coordination.patience import until
 from ..engine.test_threads import refuse_thread
 
 
@@ -69,3 +72,14 @@ def test_work_that_waits_is_started_as_soon_as_there_is_a_thread(monkeypatch: py
     assert done.wait(60)
     free.set()
     workers.close()
+
+
+def test_the_switch_interval_is_longer_only_while_many_workers_are_busy() -> None:
+    usual_s, done = sys.getswitchinterval(), threading.Event()
+    with closing(Workers()) as workers:
+        for _ in range(CROWD + 1):
+            workers.start(partial(done.wait, 60))
+        crowded_s = sys.getswitchinterval()
+        done.set()
+        until(lambda: sys.getswitchinterval() == pytest.approx(usual_s, abs=1e-5))
+    assert crowded_s == pytest.approx(CROWD_SWITCH_S)
