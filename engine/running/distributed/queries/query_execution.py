@@ -227,17 +227,18 @@ def run_plan(
     if plan.tier is Tier.ROUTE and plan.shard is not None:
         return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
     start = partial(_start, context, sessions, planned, None if plan.is_bound else parameters)
+    has_rowid = "rowid" in sql.lower()
+    is_over_views = plan.is_bound and not has_rowid
     if planned.reads_here:
-        return read_beside(context, sessions, planned.groups_read(), sql, start)
+        return read_beside(context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views)
     known = GroupStatistics(context.gateway, sessions, planned.groups)
     # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
-    has_rowid = "rowid" in sql.lower()
     read_by = consistent_snapshots.reading(
         context,
         sessions,
         planned.groups_read(),
         is_large=not has_rowid and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES,
-        is_over_views=plan.is_bound and not has_rowid,
+        is_over_views=is_over_views,
     )
     return start(read_by, {})
 

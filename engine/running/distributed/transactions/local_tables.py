@@ -66,11 +66,13 @@ def read_beside(
     groups: Collection[str],
     sql: str,
     start: _Start,
+    *,
+    is_over_views: bool,
 ) -> Result:
     """Start a query that reads these groups, and something of this node. Raises errors.Error.
 
     start: starts it on what `moments.reading` gives, with substitutes for subqueries in its text. It gives the
-    sessions back, and ends the gateway's snapshot.
+    sessions back, and ends the gateway's snapshot. is_over_views: as in `GroupSessions.lend`.
     """
     transactions, tables = context.connections.transactions, tables_at_home(context, sql)
     transaction = transactions.explicit
@@ -79,18 +81,19 @@ def read_beside(
     needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
     if transaction is not None and tables:
         _enter(context, transaction, tables, sql)
+    reading = partial(consistent_snapshots.reading, context, sessions, groups, is_over_views=is_over_views)
     fetches = needs_primary or is_bound_at_primary(context)
     if tables and (fetches or (transaction is not None and transactions.writers())):
         with _own_snapshot(context, fetches, sees_anew) as (primary, hold):
-            read_by = consistent_snapshots.reading(context, sessions, groups, hold)
+            read_by = reading(hold)
             return _read_own(context, sessions, read_by, primary, sql, start)
     look = partial(_look, context)
     try:
         if tables and sees_anew and not may_lag(context):
             wait_for_rows(context)  # For the most part before anybody holds commits.
-            return start(consistent_snapshots.reading(context, sessions, groups, look), {})
+            return start(reading(look), {})
         look()
-        return start(consistent_snapshots.reading(context, sessions, groups), {})
+        return start(reading(), {})
     except BaseException:
         context.connections.snapshots.end_reading()
         raise

@@ -29,6 +29,7 @@ QUERIES = [
     "SELECT count(*), max(line) FROM log WHERE tenant = 7",
     "SELECT count(*) FROM log JOIN t USING (tenant)",
     "SELECT count(*) FROM t UNPIVOT (id FOR kind IN (id, tenant)) WHERE id = 7",
+    "SELECT count(*) FROM t JOIN pragma_version() ON name < library_version",
     "EXECUTE counted (3 + 4)",
 ]
 
