@@ -203,9 +203,9 @@ class Result:
             yield batch
 
     def has_few_exact_values(self, most_rows: int) -> bool:
-        """Return whether so few rows are left, and Arrow would say no more than their values. Raises errors.Error.
+        """Read ahead, and return whether at most `most_rows` rows remain, all of which Python represents exactly.
 
-        Otherwise the rows must be read as Arrow.
+        Otherwise the caller must read Arrow, for which this may run the query again. Raises errors.Error.
         """
         again = self.again
         if again is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:

@@ -87,7 +87,7 @@ class Context:
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
     rerun_for_arrow: tuple[int, ...] = ()
-    """The hashes of the latest queries whose values would not do. A routed one then starts as Arrow."""
+    """The hashes of the latest queries that had to run again for Arrow. A routed one starts as Arrow next time."""
     may_queue = False
     """The session sets this until its statement has passed admission control (`admission.py`)."""
     group_ddl: GroupDdl | None = None

@@ -232,11 +232,11 @@ def run_plan(
     if planned.reads_here:
         return read_beside(context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views)
     known = GroupStatistics(context.gateway, sessions, planned.groups)
-    # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
     read_by = consistent_snapshots.reading(
         context,
         sessions,
         planned.groups_read(),
+        # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
         is_large=not has_rowid and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES,
         is_over_views=is_over_views,
     )
