@@ -79,7 +79,8 @@ def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_
 class Merge:
     """One pass over some blocks. is_exact: whether each step so far has had the lowest of all remaining rows."""
 
-    def __init__(self, table: ShardTable, blocks: Iterable[Zone]) -> None:
+    def __init__(self, table: ShardTable, blocks: Sequence[Zone]) -> None:
+        self.rows = rows_in(blocks)
         self.is_exact = True
         self._table = table
         self._closed = sorted(blocks, key=lambda block: block.low, reverse=True)

@@ -17,7 +17,7 @@ from . import policy
 from .merge import Merge, blocks_by_group, step_rows
 from .policy import FULL_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, located, row_groups, tables_on
-from .sorted_runs import Zone, rows_in, to_merge
+from .sorted_runs import Zone, partitioned, to_merge
 from .steps import Lowest, ShardSteps, Wait, hides_rowid
 
 _STEPS_PER_CHECKPOINT = 16
@@ -25,6 +25,8 @@ _UNBOUNDED_ROWS = 8 * FULL_ROWS
 """Larger tables are not moved if a step's cost grows with the table: by a DuckDB index, or a column named rowid."""
 _MERGE_RATIO = 4
 """A sorted run is rewritten when smaller ones that overlap it have a quarter of its rows."""
+_FAN_IN = 32
+"""A merge reads at most so many runs. Each adds a range of rowids to its scans, whose time grows with the square."""
 _PASSES = 4
 """Unsorted rows take two passes, or three beyond about 10 million on a shard."""
 
@@ -101,18 +103,29 @@ class Round:
         self.progress = 0.0
         for _ in range(_PASSES):
             last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
-            merge, before, done, total = Merge(table, blocks), self.progress, 0, rows_in(blocks)
-            # The rowids of a deleted tail are used again, so open blocks might never become empty.
-            while done < total and (step := self._next_step(merge)):
-                with self._store.key_maps.connect() as connection:
-                    rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
-                done += (moved := self._steps.move(table.name, step, wait, Lowest(rows, order_by(terms))))
-                share = min(done / total, 1) / (1 if merge.is_exact else 2)
-                self.progress = max(self.progress, before + (1 - before) * share)
-                yield moved
-            if merge.is_exact:
+            merges = [
+                Merge(table, [block for group in groups for block in blocks[group]])
+                for groups in partitioned(blocks, _FAN_IN)
+            ]
+            before, done, total = self.progress, 0, sum(merge.rows for merge in merges)
+            for merge in merges:
+                for moved in self._merge(table, merge, terms, wait):
+                    done += moved
+                    share = min(done / total, 1) / (1 if _is_last_pass(merges) else 2)
+                    self.progress = max(self.progress, before + (1 - before) * share)
+                    yield moved
+            if _is_last_pass(merges):
                 self._history.ordered[table.name] = terms, last_rowid + done
                 return
+
+    def _merge(self, table: ShardTable, merge: Merge, terms: _Terms, wait: Wait) -> Iterator[int]:
+        done = 0
+        # The rowids of a deleted tail are used again, so open blocks might never become empty.
+        while done < merge.rows and (step := self._next_step(merge)):
+            with self._store.key_maps.connect() as connection:
+                rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
+            done += (moved := self._steps.move(table.name, step, wait, Lowest(rows, order_by(terms))))
+            yield moved
 
     def _next_step(self, merge: Merge) -> Step:
         with self._store.key_maps.connect() as connection:
@@ -127,7 +140,7 @@ class Round:
         is_unbounded = table.has_index and table.stored_rows > _UNBOUNDED_ROWS and not self._policy.sorts_all
         return () if is_unbounded else sort_terms(known.sort_key, known.columns)
 
-    def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> list[Zone]:
+    def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
         """Return the blocks of the row groups that overlap too much, or are wasteful."""
         groups = self._located(table)
         with self._store.key_maps.connect() as connection:
@@ -137,7 +150,7 @@ class Round:
         )
         for step in self._policy.steps(groups):
             chosen.update(group for group in blocks if any(group.rowids.start in rowids for rowids in step))
-        return [block for group, own in blocks.items() if group in chosen for block in own]
+        return {group: own for group, own in blocks.items() if group in chosen}
 
     def _located(self, table: ShardTable) -> list[RowGroup]:
         with self._store.key_maps.connect() as connection:
@@ -198,3 +211,7 @@ class Round:
         if (is_whole or table.has_index) and sum(group.live for group in groups) > _UNBOUNDED_ROWS:
             return []
         return steps[:1] if is_whole else steps
+
+
+def _is_last_pass(merges: Sequence[Merge]) -> bool:
+    return len(merges) <= 1 and all(merge.is_exact for merge in merges)

@@ -7,6 +7,7 @@ rows, which keeps both the number of runs and the number of times that a row is 
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right, insort
 from collections.abc import Iterable, Sequence
 
@@ -61,6 +62,18 @@ def to_merge(groups: Iterable[Zone], ratio: float, least_rows: int) -> list[Zone
         if overlapped and hull.rows >= least_rows and rows_in(overlapped) <= ratio * hull.rows:
             due = len(smaller)
     return smaller[:due]
+
+
+def partitioned(groups: Iterable[Zone], fan_in: int) -> list[list[Zone]]:
+    """Divide row groups among the merges of one pass, each of at most `fan_in` runs.
+
+    If that takes several merges, another pass has to follow, and a run that has most of the rows is left for it.
+    """
+    runs = runs_of(groups)
+    count = math.ceil(len(runs) / fan_in)
+    if count > 1 and rows_in(runs[-1]) > sum(map(rows_in, runs[:-1])):
+        runs.pop()
+    return [[group for run in runs[first::count] for group in run] for first in range(count)]
 
 
 def _end(run: Sequence[Zone]) -> bytes:

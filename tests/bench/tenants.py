@@ -177,8 +177,13 @@ def _duckraft(layout, rows, tenants):
     with deployed(layout, _MEMORY) as (cluster, on):
         events = Events(partial(connect, cluster), rows, tenants, on=on)
         events.run(f"{_TABLE} SORTED BY (tenant, created) SHARD BY HASH (tenant){on}")
+        began_s = time.perf_counter()
         events.load(0, rows, LOAD_ROWS)
+        loaded_s = time.perf_counter()
         events.run("OPTIMIZE TABLE event")
+        click.echo(
+            f"{layout}, {rows:,} rows: load {loaded_s - began_s:.0f} s, OPTIMIZE {time.perf_counter() - loaded_s:.0f} s"
+        )
         yield events
 
 

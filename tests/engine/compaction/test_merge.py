@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.compaction import merge, policy, service, steps
+from duckraft.engine.compaction import merge, policy, rounds, service, steps
 from duckraft.engine.database import Database
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.replication.in_process import Members, wait_for
@@ -49,7 +49,9 @@ def test_a_load_and_a_merge_agree_on_the_order(on_disk, kind, order, expected):
 
 
 @pytest.mark.usefixtures("small_steps")
-def test_optimize_sorts_unsorted_row_groups_in_passes_and_shows_its_progress(on_disk, monkeypatch):
+@pytest.mark.parametrize("fan_in", [2, 32])
+def test_optimize_sorts_unsorted_row_groups_in_passes_and_shows_its_progress(on_disk, monkeypatch, fan_in):
+    monkeypatch.setattr(rounds, "_FAN_IN", fan_in)
     session, progress, move = on_disk.session(), [], steps.ShardSteps.move
     session.execute(TABLE)
     for start in range(0, 300, 60):

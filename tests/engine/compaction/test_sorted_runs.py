@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from duckraft.engine.compaction.sorted_runs import Zone, runs_of, to_merge
+from duckraft.engine.compaction.sorted_runs import Zone, partitioned, runs_of, to_merge
 
 
 def run_of(count, low=0, high=1 << 30):
@@ -23,6 +23,13 @@ def test_late_rows_rewrite_only_what_they_overlap():
     old, late = run_of(100, 0, 1000), run_of(1, 975, 995)
     assert set(to_merge(old + late, 4, 50)) == {*late, *old[-3:]}
     assert to_merge(old + late, 4, 101) == []
+
+
+def test_many_runs_take_several_merges_which_spare_a_large_run():
+    small, large = run_of(1) * 7, run_of(20)
+    assert [len(part) for part in partitioned(small + large, 3)] == [3, 2, 2]
+    assert [len(part) for part in partitioned(small + large, 8)] == [27]
+    assert partitioned([], 3) == []
 
 
 def test_runs_and_rewrites_stay_few_as_a_table_grows():
