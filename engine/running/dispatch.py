@@ -20,6 +20,7 @@ from ..sql.enums import parse_alter_type
 from ..sql.isolation import Isolation
 from ..sql.locking import may_lock_rows
 from ..sql.statement import Statement
+from ..sql.within import changes_within
 from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
 from ..system_tables.filling import system_tables_in
@@ -470,7 +471,7 @@ def _run_unknown(
     """Run a statement of a shape that is not known to need one shard only."""
     sql = statement.text
     context.connections.transactions.check_usable()
-    if _may_read_rows(context, statement):
+    if is_hidden or _may_read_rows(context, statement):
         with suppress(Error):  # Who reads the shard will hear of it.
             context.gateway.transactions.show()
     check_target(statement)
@@ -503,11 +504,20 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
         from .dml.batch_targets import source_tables  # Late: it needs the planner.
 
         return source_tables(context, statement) != set()
-    if statement.kind is not StatementKind.QUERY or context.has_own_state or statement.names_files:
+    if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
         return not _sees_nothing(statement)
     if system_tables_in(sql):  # Who only watches the database must not keep them from filling.
         return context.at_primary.destinations.names_tables(context, sql)
     return changes.has_changes_within(context, statement)
+
+
+def _copies_from_views(context: Context, statement: Statement) -> bool:
+    """Return whether it is a COPY … TO that writes no table and can read overlaid memtables."""
+    if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
+        return False
+    return not any(word in statement.text.lower() for word in ("rowid", "returning")) and not changes_within(
+        statement.text
+    )
 
 
 def _sees_nothing(statement: Statement) -> bool:
@@ -543,7 +553,9 @@ def _run_classified(
     copies = statement.kind is StatementKind.COPY_TO or (
         statement.kind is StatementKind.CREATE_TABLE and statement.is_temporary
     )
-    with context.connections.snapshots.one_moment() if copies else nullcontext():
+    snapshots = context.connections.snapshots
+    snapshot = snapshots.overlaid if _copies_from_views(context, statement) else snapshots.one_moment
+    with snapshot() if copies else nullcontext():
         whole = partial(changes.with_native_changes, context, reading, run)
         result = (
             seeing_own(context, reading.text, whole)

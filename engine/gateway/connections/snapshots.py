@@ -273,6 +273,15 @@ class SessionSnapshots:
             raise
 
     @contextmanager
+    def overlaid(self) -> Iterator[None]:
+        """As `one_moment`, for a block that only queries the gateway's views. It waits for no checkpoint."""
+        self.read_overlaid(list(self._shared.stores), None, self._connections.transactions.check_layout)
+        try:
+            yield
+        finally:
+            self.end_reading()
+
+    @contextmanager
     def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
         """Begin a snapshot, run the block at its moment, and yield the number of its last commit."""
         self._admit(numbers)

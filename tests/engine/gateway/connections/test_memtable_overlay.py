@@ -95,6 +95,20 @@ def test_queries_see_the_writes_that_a_checkpoint_holds_back(database, session, 
     compare(session, oracle, writes(13))
 
 
+def test_exports_files_and_temporary_objects_need_no_flush(database, session, oracle, tmp_path):
+    own = ["CREATE TEMP VIEW own AS FROM t", "CREATE TEMP MACRO total() AS (SELECT sum(id) FROM t)"]
+    compare(session, oracle, own)
+    path = f"'{tmp_path}/t.parquet'"
+    with pinned(database):
+        compare(session, oracle, writes(10))
+        session.execute(f"COPY (SELECT id::HUGEINT AS id, name FROM t) TO {path}")
+        for sql in ("FROM own", "SELECT total()", f"FROM t FULL JOIN {path} AS f USING (id)"):
+            ordered = f"{sql} ORDER BY ALL"
+            assert session.execute(ordered).fetchall() == oracle.execute(ordered).fetchall()
+        assert oracle.execute(f"SELECT id, name FROM t EXCEPT FROM {path}").fetchall() == []
+    compare(session, oracle, writes(11))
+
+
 @pytest.mark.internals
 def test_a_batch_is_overlaid_and_its_open_result_outlasts_the_flush(database, session, oracle):
     load = "INSERT INTO t (tenant, id) SELECT 1, i FROM range({}, {}) AS r(i)".format
