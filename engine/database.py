@@ -10,19 +10,19 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.model import Table, UniqueKey
-from .compaction.service import Compactor
+from .dispatch.reconnection import when_up
 from .errors import InterfaceError, OperationalError, ProgrammingError
 from .forking import stays_here
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
-from .measuring.metrics import DATABASE_METRICS
-from .running.opening import open_gateway
-from .running.reconnection import when_up
-from .services.access_control import EMBEDDED
-from .services.sessions import Client
+from .gateway.services.access_control import EMBEDDED
+from .gateway.services.sessions import Client
 from .session import Session
+from .startup import open_gateway
 from .storage import duck
+from .transactions.compaction.service import Compactor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -39,11 +39,11 @@ if TYPE_CHECKING:
     from .admin.transactions import Transactions
     from .backup.service import BackupService
     from .catalog.model import Catalog
+    from .cdc.mirror.service import SubscriptionService
+    from .commands.describe import Descriptions
+    from .commands.jobs import Jobs
+    from .gateway.services.cluster import PrimarySession
     from .planner.cache import PlanCache
-    from .running.describing import Descriptions
-    from .running.jobs import Jobs
-    from .services.cluster import PrimarySession
-    from .subscriber.service import SubscriptionService
 
 
 class Database:
@@ -137,7 +137,7 @@ class Database:
     @cached_property
     def descriptions(self) -> Descriptions:
         """What was told of statements without running them; the sessions share it."""
-        from .running.describing import Descriptions
+        from .commands.describe import Descriptions
 
         return Descriptions()
 
@@ -171,7 +171,7 @@ class Database:
         if self.catalog.subscriptions:
             self.gateway.subscriptions.wake()
         if self.catalog.resharding.unfinished:
-            from .running.resharding.runner import Runners  # Late: few databases have any.
+            from .cluster.resharding.runner import Runners  # Late: few databases have any.
 
             self.gateway.shared(Runners).wake()
 
@@ -183,7 +183,7 @@ class Database:
         self.gateway.close_tasks()
 
     def _wake_jobs(self) -> None:
-        from .running.jobs import Jobs  # Late: few databases have any.
+        from .commands.jobs import Jobs  # Late: few databases have any.
 
         if self.gateway.transactions.cluster_log is not None and self.gateway.cluster is None:
             return  # A node that does not know its cluster yet would take itself for the primary.
@@ -197,7 +197,7 @@ class Database:
         return self._subscriber
 
     def _new_subscription_service(self, gateway: Gateway) -> SubscriptionService:
-        from .subscriber.service import SubscriptionService  # Late: it needs Arrow and the planner.
+        from .cdc.mirror.service import SubscriptionService  # Late: it needs Arrow and the planner.
 
         return SubscriptionService(gateway, self.session)
 
@@ -329,7 +329,7 @@ class Database:
 
 
 def _moot_alerts(gateway: Gateway) -> set[str]:
-    from .measuring.moot_alerts import moot_alerts  # Late: most programs never evaluate alerts.
+    from .admin.measurements.inactive_alerts import moot_alerts  # Late: most programs never evaluate alerts.
 
     return moot_alerts(gateway)
 
@@ -337,7 +337,7 @@ def _moot_alerts(gateway: Gateway) -> set[str]:
 def _locate(
     gateway: Gateway, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]
 ) -> set[int] | None:
-    from .constraints.locator import locate  # Late: few tables have such keys.
+    from .gateway.constraints.locator import locate  # Late: few tables have such keys.
 
     located = locate(gateway, table, key, values)
     return None if located is None else located.shards

@@ -11,15 +11,15 @@ import re
 from datetime import datetime
 from pathlib import Path
 
-from .archive.objects import Objects
-from .archive.timeline import BaseBackup, timelines
 from .backup.clusters import ClusterArchive, Restoration
 from .backup.restoring import LATEST, Target, choose, just_before, position_of
 from .backup.standby.making import make_standby
 from .errors import DataError
 from .lazy import dataclass
-from .sql.moments import moment_us
+from .parser.timestamps import moment_us
 from .storage import interruption
+from .storage.archive.objects import Objects
+from .storage.archive.timeline import BaseBackup, timelines
 
 _TRANSACTION = re.compile(r"[0-9a-f]{16}-[0-9a-f]{4}-[0-9a-f]{8}")
 _Place = str | os.PathLike[str]

@@ -3,7 +3,7 @@
 Promises: a statement either does all it says or raises an `errors.Error` and changes nothing. The result of a statement
 stays readable while the next ones run, in bounded memory. A statement runs from its start until its last row was read;
 so long it can be cancelled, from any thread, and so long its time counts (`SET statement_timeout`).
-Leaves to others: what a statement does (`running`), how statements arrive (`shell`, `proxy`, `dbapi`).
+Leaves to others: what a statement does (`executor`), how statements arrive (`shell`, `proxy`, `dbapi`).
 """
 
 from __future__ import annotations
@@ -18,33 +18,34 @@ from typing import TYPE_CHECKING
 
 from . import forking
 from .access.masking import masked
+from .commands.settings import keep
+from .dispatch import pipeline
+from .dispatch.cached_plans import CachedPlan, CachedPlans
+from .dispatch.deprecated_lookups import DeprecatedLookups
+from .dispatch.open_results import OpenResults
+from .dispatch.out_of_memory import is_repeatable
+from .dispatch.reconnection import Reconnection
 from .errors import Error, InterfaceError, Notice, QueryCanceledError, as_error, is_bug
+from .executor import last_value, prepared_statements
+from .executor.context import Context
+from .executor.dml import frame_views, temporary
+from .executor.dml.uploaded_rows import handed_in
+from .executor.privileges import permission
+from .executor.queries import fragments, queries
+from .executor.remote.primary_session import AtPrimary
+from .executor.remote.read_consistency import ReadConsistency
+from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
 from .gateway.own_settings import OWN
+from .gateway.results.query_start import Always, WantsArrow
+from .gateway.results.result import Result
+from .gateway.services.access_control import EMBEDDED
+from .gateway.services.sessions import Client
 from .monitoring.execution import Execution
+from .parser import nesting
+from .parser.dialect import Dialect
+from .parser.show import UNRESERVED_LISTS
+from .parser.statement import Statement
 from .planner.costs import Step, StepState
-from .results.opening import Always, WantsArrow
-from .results.result import Result
-from .running import dispatch, last_value, prepared
-from .running.cached_plans import CachedPlan, CachedPlans
-from .running.configuring import invalidation, kept, on_commit, paths, profiling
-from .running.context import Context
-from .running.deprecated_lookups import DeprecatedLookups
-from .running.dml import frame_views, temporary
-from .running.dml.uploaded_rows import handed_in
-from .running.forwarding.at_primary import AtPrimary
-from .running.forwarding.read_consistency import ReadConsistency
-from .running.open_results import OpenResults
-from .running.out_of_memory import is_repeatable
-from .running.permitting import permission
-from .running.reading import fragments, queries
-from .running.reconnection import Reconnection
-from .running.settings import keep
-from .services.access_control import EMBEDDED
-from .services.sessions import Client
-from .sql import nesting
-from .sql.dialect import Dialect
-from .sql.shown_list import UNRESERVED_LISTS
-from .sql.statement import Statement
 from .storage import duck, interruption
 from .storage.interruption import Running
 from .transactions.transaction import State
@@ -53,12 +54,12 @@ from .types import Parameters, quote_string
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from .commands.describe import Described
     from .database import Database
-    from .dialects.translation import Translation
+    from .dispatch.name_resolution.resolver import Resolver
+    from .parser.search_path import SearchPath
     from .planner.plan import Plan
-    from .resolving.resolver import Resolver
-    from .running.describing import Described
-    from .sql.search_path import SearchPath
+    from .postgres.dialect.translation import Translation
     from .transactions.transaction import Transaction
 
 _ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
@@ -74,7 +75,7 @@ _ASKS_WITHIN = 20_000
 
 
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .backup.stream.statement import subscribe  # Late: few databases have an archive.
+    from .cdc.stream.statement import subscribe  # Late: few databases have an archive.
 
     return subscribe(context, statement, parameters)
 
@@ -101,7 +102,7 @@ class Session(DeprecatedLookups):
         """When it began, in seconds since 1970."""
         generation = database.gateway.transactions.supervisor.generation
         self.context = Context(
-            database.gateway, lambda: database.plans, dispatch.run, AtPrimary(), ReadConsistency(), name
+            database.gateway, lambda: database.plans, pipeline.run, AtPrimary(), ReadConsistency(), name
         )
         self.context.client = self.client
         self.context.as_meant = self._as_meant
@@ -202,7 +203,7 @@ class Session(DeprecatedLookups):
         if is_final and sql is given and (execution.is_point or result.tag == "BEGIN"):
             self.cached_plans.learn(sql, self.statement, epoch, has_parameters=bool(parameters))
         if result.tag == "PREPARE":
-            prepared.note_source(self.context, written, epoch.catalog)
+            prepared_statements.note_source(self.context, written, epoch.catalog)
         if not result.streaming:
             execution.rows = max(result.rowcount, result.kept_rows)
             running.end()
@@ -305,7 +306,7 @@ class Session(DeprecatedLookups):
             sql = last_value.with_value(self.context, sql)
         resolved = self.resolution(sql)
         if self.context.prepared:
-            prepared.translate_again(self.context, sql)
+            prepared_statements.translate_again(self.context, sql)
             if self._resolver is not None:
                 self._resolver.renew_prepared(sql)
         if resolved is None or self._resolver is None:
@@ -346,7 +347,7 @@ class Session(DeprecatedLookups):
 
     def _resolving(self) -> Resolver:
         if self._resolver is None:
-            from .resolving.resolver import Resolver  # Late: most sessions set no path.
+            from .dispatch.name_resolution.resolver import Resolver  # Late: most sessions set no path.
 
             self._resolver = Resolver(self.context, self._before_asking)
         return self._resolver
@@ -356,7 +357,9 @@ class Session(DeprecatedLookups):
 
         None after `SET python_enable_replacements = false`, and in a transaction that has failed.
         """
-        is_off = self.context.kept.get(kept.REPLACEMENTS) == kept.Value("false", "BOOLEAN")
+        is_off = self.context.kept.get(emulated_settings.REPLACEMENTS) == emulated_settings.Value(
+            "false", "BOOLEAN"
+        )
         if is_off or self.transaction_state == "failed":
             return []
         self.set_aside()
@@ -389,14 +392,14 @@ class Session(DeprecatedLookups):
         # What another node sends on was translated there.
         if self.context.dialect is Dialect.DUCKDB or self.client.node:
             return None
-        from .dialects.translator import translation  # Late: most sessions speak DuckDB's.
+        from .postgres.dialect.translator import translation  # Late: most sessions speak DuckDB's.
 
         self.resume()
         return translation(self.context, sql, parameters)
 
     def _to_bind(self, sql: str) -> str:
         """A text that has the dialect's additions, as DuckDB can bind it now. Raises errors.Error."""
-        from .dialects.translation import in_duckdb
+        from .postgres.dialect.translation import in_duckdb
 
         if self.context.has_own_state:
             self.set_aside()  # It is bound on the connection from which rows come.
@@ -445,7 +448,7 @@ class Session(DeprecatedLookups):
 
         declared: the DuckDB types that are known of its parameters; None for one that is not.
         """
-        from .running.describing import describe
+        from .commands.describe import describe
 
         self.catch_up()
         nesting.check(sql, partial(duck.parse, self.context.connections.gateway))
@@ -465,7 +468,7 @@ class Session(DeprecatedLookups):
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""
         self.resume()
         if self.context.gateway.cluster is not None:
-            from .running.forwarding import forwarding
+            from .cluster.forwarding import forwarding
 
             forwarding.catch_up(self.context)
 
@@ -537,7 +540,7 @@ class Session(DeprecatedLookups):
 
     def lose_locks(self) -> None:
         """The node is the primary no more, which alone keeps the locks of sessions: this one is told so."""
-        from .running import locks  # Late: only a node of a cluster is ever deposed.
+        from .commands import locks  # Late: only a node of a cluster is ever deposed.
 
         locks.lose(self.context)
 
@@ -549,7 +552,7 @@ class Session(DeprecatedLookups):
             for result in self._results.all():
                 result.close()
             if self.context.file_copies:
-                from .running.files.reading_files import drop_copies
+                from .commands.files.input_files import drop_copies
 
                 drop_copies(self.context)
             while self.context.partitions:

@@ -18,7 +18,7 @@ from collections import deque
 from typing import TYPE_CHECKING, NoReturn, cast
 
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
-from duckraft.engine.services.access_control import LOST
+from duckraft.engine.gateway.services.access_control import LOST
 
 from .direct import DirectSocket
 from .server import Address, Listening

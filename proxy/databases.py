@@ -4,8 +4,8 @@ Each is a whole database, with a DuckDB, a catalog and files of its own in `data
 those of a main one in memory are in memory. One is opened when it is first needed.
 Promises: no statement in one reaches a table of another. After a crash a database is there whole or not at all: it is
 made, and removed, under another name. None is closed under a client.
-Leaves to others: who may make and drop one (`duckraft.engine.running.databases`), the roles that all share
-(`duckraft.engine.services.access_control`).
+Leaves to others: who may make and drop one (`duckraft.engine.commands.databases`), the roles that all share
+(`duckraft.engine.gateway.services.access_control`).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from duckraft.engine.access.roles import THE_DATABASE
 from duckraft.engine.admin import console
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
-from duckraft.engine.services.databases import MAIN, Permit
+from duckraft.engine.gateway.services.databases import MAIN, Permit
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 
 if TYPE_CHECKING:

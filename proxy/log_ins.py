@@ -1,7 +1,7 @@
 """Log-ins of one server, whatever protocol they come by: who is checked how, and how often one may fail.
 
 Leaves to others: the messages (the protocols), the exchange itself (`authentication.py`), how long somebody who has
-failed must wait (`rate_limit.py`), who there is (`duckraft.engine.services.access_control`).
+failed must wait (`rate_limit.py`), who there is (`duckraft.engine.gateway.services.access_control`).
 """
 
 from __future__ import annotations

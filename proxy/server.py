@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.parser.classify import StatementKind
 
 from .address import Address
 from .crowd import Crowd

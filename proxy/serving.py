@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.dialect import Dialect
+from duckraft.engine.parser.dialect import Dialect
 
 from .limits import Limits
 from .tracing import tracing
@@ -199,7 +199,7 @@ def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
 
 def _make_catalog(database: Database) -> None:
     """Have PostgreSQL's catalog there, which takes half a second, before a client asks for it."""
-    from duckraft.engine.pg_catalog.filling import refresh
+    from duckraft.engine.postgres.pg_catalog.population import refresh
 
     with suppress(Error):
         refresh(database.gateway, "")

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import ClassVar, Generic, TypeVar
 
 from duckraft.engine.errors import Error
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
 
 M = TypeVar("M")
 """The messages of a protocol."""

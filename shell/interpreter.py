@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError, Error, QueryCanceledError, as_error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.split import split_script
+from duckraft.engine.parser.split import split_script
 from duckraft.engine.types import Column, Row
 
 from . import exit_codes, reconnecting
@@ -99,7 +99,7 @@ class Interpreter:
         from duckraft.engine.database import Database
 
         if self.settings.safe and isinstance(self.database, Database):
-            from duckraft.engine.services.sessions import Client
+            from duckraft.engine.gateway.services.sessions import Client
 
             # To the engine this is a user without rights on files.
             session: Session | RemoteSession = self.database.session(Client(protocol="shell"))

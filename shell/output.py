@@ -26,8 +26,8 @@ from .messages import coloured, describe, describe_notice, visible, wants_colour
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from duckraft.engine.results.opening import WantsArrow
-    from duckraft.engine.results.result import Result
+    from duckraft.engine.gateway.results.query_start import WantsArrow
+    from duckraft.engine.gateway.results.result import Result
 
 
 class Output:

@@ -94,8 +94,8 @@ def restore_command(
 
 
 def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
-    from duckraft.engine.archive.timeline import shown
     from duckraft.engine.restore import list_backups
+    from duckraft.engine.storage.archive.timeline import shown
 
     rows = [
         (
@@ -111,8 +111,8 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
 
 def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
-    from duckraft.engine.archive.timeline import shown
-    from duckraft.engine.coordination.outline import home_in
+    from duckraft.engine.consensus.coordination.outline import home_in
+    from duckraft.engine.storage.archive.timeline import shown
 
     place = shlex.quote(str(done.path))
     what = f"the cluster with replication groups {', '.join(done.groups)}" if done.groups else "the database"

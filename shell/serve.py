@@ -16,7 +16,7 @@ import click
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.dialect import Dialect
+from duckraft.engine.parser.dialect import Dialect
 
 from . import exit_codes
 from .cluster.log_lines import Sentences, log_to_standard_error

@@ -19,7 +19,7 @@ import pytest
 from duckraft.engine import errors
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.own_settings import OWN
-from duckraft.engine.sql.split import split_script
+from duckraft.engine.parser.split import split_script
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output

@@ -31,21 +31,21 @@ BEYOND_ONE_MODULE = {
     "tests/engine/admin/test_surfaces.py",
     "tests/engine/backup/test_faults.py",
     "tests/engine/gateway/test_every_setting.py",
-    "tests/engine/pg_catalog/test_clients.py",
-    "tests/engine/pg_catalog/test_relations.py",
-    "tests/engine/running/distributed/writes/test_changing.py",
-    "tests/engine/running/distributed/writes/test_copies.py",
-    "tests/engine/running/distributed/writes/test_inserting.py",
-    "tests/engine/running/distributed/writes/test_locking.py",
-    "tests/engine/running/distributed/writes/test_merging.py",
-    "tests/engine/running/distributed/writes/test_numbering.py",
-    "tests/engine/running/distributed/writes/test_rekeying.py",
-    "tests/engine/running/dml/test_moving_rows.py",
-    "tests/engine/running/files/test_files.py",
-    "tests/engine/running/resharding/test_crashes.py",
-    "tests/engine/running/resharding/test_caches.py",
-    "tests/engine/running/resharding/test_in_use.py",
-    "tests/engine/running/resharding/test_over_groups.py",
+    "tests/engine/postgres/pg_catalog/test_clients.py",
+    "tests/engine/postgres/pg_catalog/test_relations.py",
+    "tests/engine/cluster/distributed/writes/test_changing.py",
+    "tests/engine/cluster/distributed/writes/test_copies.py",
+    "tests/engine/cluster/distributed/writes/test_inserting.py",
+    "tests/engine/cluster/distributed/writes/test_locking.py",
+    "tests/engine/cluster/distributed/writes/test_merging.py",
+    "tests/engine/cluster/distributed/writes/test_numbering.py",
+    "tests/engine/cluster/distributed/writes/test_rekeying.py",
+    "tests/engine/executor/dml/test_moving_rows.py",
+    "tests/engine/commands/files/test_files.py",
+    "tests/engine/cluster/resharding/test_crashes.py",
+    "tests/engine/cluster/resharding/test_caches.py",
+    "tests/engine/cluster/resharding/test_in_use.py",
+    "tests/engine/cluster/resharding/test_over_groups.py",
     "tests/engine/test_bad_input.py",
     "tests/engine/test_cancelling.py",
     "tests/engine/test_damage.py",
@@ -217,7 +217,12 @@ def needs_whole_client(file: File) -> Iterator[str]:
 
 def reads_a_statement_again(file: File) -> Iterator[str]:
     """Behind the session a statement is a value, which knows what it is."""
-    if file.path.startswith(("engine/running/", "engine/gateway/", "engine/system_tables/")):
+    if file.path.startswith(
+        tuple(
+            f"engine/{name}/"
+            for name in ("cluster", "commands", "dispatch", "executor", "gateway", "admin/system_tables")
+        )
+    ):
         yield from file.lines_with(r"\bclassify\(")
 
 
@@ -269,9 +274,9 @@ def unqualified_catalog(file: File) -> Iterator[str]:
     shows_users = file.place.stem in {
         "user_catalog",
         "outline",
-        "sqlalchemy_reflection",
+        "reflection",
         "catalog_sync",
-        "showing",
+        "schema_statements",
         "temporaries",
     }
     shows_users |= "pg_catalog" in file.place.parts
@@ -356,17 +361,17 @@ def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
         (bad_imports, "engine/a.py", "import engine.errors"),
         (bad_imports, "tests/test_a.py", "from shell import cli"),
         (bad_imports, "shell/a.py", "from ..engine import errors"),
-        (bad_imports, "engine/sql/a.py", "from ...shell import cli"),
+        (bad_imports, "engine/parser/a.py", "from ...shell import cli"),
         (bad_imports, "engine/a.py", "def f():\n    from duckraft.engine.errors import Error"),
         (duckdb_outside_storage, "engine/planner/a.py", "import duckdb"),
         (duckdb_outside_storage, "shell/a.py", "from duckdb import connect"),
         (needs_whole_client, "engine/a.py", "connection.register('rows', reader)"),
-        (reads_a_statement_again, "engine/running/a.py", "kind = classify(sql).kind"),
+        (reads_a_statement_again, "engine/executor/a.py", "kind = classify(sql).kind"),
         (missing_docstring, "engine/a.py", "x = 1"),
         (too_long, "engine/a.py", "x = 1\n" * (LINES_MAX + 1)),
         (too_long, "engine/a.py", "def f():\n" + "    x = 1\n" * FUNCTION_LINES_MAX),
         (too_long, "engine/a.py", "class A:\n  async def f():\n" + "    x = 1\n" * FUNCTION_LINES_MAX),
-        (names_no_module, "engine/sql/a.py", "# See `no_such_module.py`."),
+        (names_no_module, "engine/parser/a.py", "# See `no_such_module.py`."),
         (name_says_nothing, "engine/utils.py", ""),
         (name_says_nothing, "shell/common/a.py", ""),
         (left_for_later, "engine/a.py", "x = 1  # TO" + "DO: mend"),
@@ -374,7 +379,7 @@ def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
         (machine_paths, "docs/a.md", "look into /" + "home/ada/duck"),
         (machine_paths, "tests/a.py", 'open("/' + 'work")'),
         (unqualified_catalog, "engine/a.py", 'SQL = "SELECT 1 FROM duckdb_tables()"'),
-        (misplaced_test, "tests/engine/sql/test_nothing_like_it.py", ""),
+        (misplaced_test, "tests/engine/parser/test_nothing_like_it.py", ""),
         (unsafe_possessive_groups, "engine/a.py", 'ROWS = r"(?:,[(]a)*+"'),
         (misplaced_test, "tests/engine/lexer.py", "def test_it(): ..."),
         (broken_links, "docs/a.md", "see [this](no-such-page.md)"),
@@ -389,11 +394,15 @@ def test_the_rule_finds_an_offence(rule: Rule, path: str, text: str) -> None:
 @pytest.mark.parametrize(
     ("rule", "path", "text"),
     [
-        (bad_imports, "engine/sql/a.py", "from ..errors import Error\nfrom . import b\nimport sqlglot"),
+        (bad_imports, "engine/parser/a.py", "from ..errors import Error\nfrom . import b\nimport sqlglot"),
         (bad_imports, "shell/a.py", "from duckraft.engine.errors import Error"),
         (duckdb_outside_storage, "engine/storage/a.py", "import duckdb"),
         (too_long, "engine/a.py", "def f():\n" + "    x = 1\n" * (FUNCTION_LINES_MAX - 1)),
-        (names_no_module, "engine/sql/a.py", "# See `lexer.py`, `storage/duck.py` and `engine/errors.py`."),
+        (
+            names_no_module,
+            "engine/parser/a.py",
+            "# See `lexer.py`, `storage/duck.py` and `engine/errors.py`.",
+        ),
         (prints, "shell/a.py", "print(1)"),
         (machine_paths, "docs/a.md", "see https://example.org/home/page and docs/work/a and frame/work"),
         (unqualified_catalog, "engine/a.py", 'SQL = "SELECT 1 FROM system.main.duckdb_tables()"'),

@@ -5,7 +5,7 @@ looks that up along the search path of the connection. A closed connection has a
 functions, in which all functions that read files refuse to. A full name goes by the path: `check` refuses those.
 Promises: whatever a query names, and wherever, no file is opened for it. Relations and other connections are as they
 were.
-Leaves to others: who may read files (`running/permitting/permission.py`), statements that are about files, such as
+Leaves to others: who may read files (`executor/privileges/permission.py`), statements that are about files, such as
 COPY.
 """
 
@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..lazy import regex
-from ..sql.lexer import significant
-from ..sql.remembering import by_text
+from ..parser.lexer import significant
+from ..parser.text_cache import by_text
 from ..storage import duck
 from .builtin import READING_FILES
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..sql.lexer import Kind, significant
+from ..parser.lexer import Kind, significant
 from ..types import quote_string
 from .verifiers import Verifier
 

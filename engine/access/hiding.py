@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 
 from ..lazy import regex
-from ..sql.lexer import Kind, Lexeme, matching_parenthesis
+from ..parser.lexer import Kind, Lexeme, matching_parenthesis
 from . import harmless, verbs
 
 _Lexemes = list[Lexeme]

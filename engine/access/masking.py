@@ -12,8 +12,8 @@ from __future__ import annotations
 import re
 
 from ..lazy import regex
-from ..sql.lexer import scan
-from ..sql.remembering import by_text
+from ..parser.lexer import scan
+from ..parser.text_cache import by_text
 from .harmless import CLAUSES, words
 from .hiding import hidden_parts
 

@@ -2,8 +2,8 @@
 
 Promises: `Access` is immutable; every change makes a new one. Names of roles are looked up without regard to case. What
 an object's owner may do with it is everything; an object without an owner belongs to the superusers.
-Leaves to others: their JSON (`codec.py`), the statements that change them (`running/defining/roles.py`), which rights a
-statement needs (`running/permitting/permission.py`).
+Leaves to others: their JSON (`codec.py`), the statements that change them (`commands/ddl/roles.py`), which rights a
+statement needs (`executor/privileges/permission.py`).
 """
 
 from __future__ import annotations

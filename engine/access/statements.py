@@ -24,9 +24,9 @@ from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
-from ..sql.durations import milliseconds
-from ..sql.lexer import Kind
-from ..sql.words import Words
+from ..parser.durations import milliseconds
+from ..parser.lexer import Kind
+from ..parser.words import Words
 from .rights import Right, TableRight
 from .roles import NEW_SEQUENCES, NEW_TABLES, Priority
 

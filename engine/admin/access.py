@@ -1,7 +1,7 @@
 """`db.access`: users and roles, what they may do, what they have done.
 
 Promises: a password is not in any statement that this sends: its verifier is. Leaves to others: what the statements do
-(`running/defining/roles.py`), log-ins (`services/access_control.py`).
+(`commands/ddl/roles.py`), log-ins (`gateway/services/access_control.py`).
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from typing import Any
 from ..access.rights import Right, TableRight
 from ..access.verifiers import Verifier
 from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
 from ..lazy import dataclass
-from ..results.result import Result
-from ..system_tables.lists import LISTS
 from ..types import Parameters, quote_identifier, quote_string
 from .sharding import Name, quoted_name
+from .system_tables.lists import LISTS
 
 PUBLIC = "PUBLIC"
 """The grantee that stands for everybody."""

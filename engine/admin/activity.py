@@ -10,11 +10,11 @@ from datetime import datetime
 
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..gateway.gateway import Gateway
+from ..gateway.services.sessions import Member
 from ..lazy import dataclass
-from ..services.sessions import Member
-from ..system_tables.lists import LISTS
 from ..threads import start_thread
 from ..transactions.transaction import State
+from .system_tables.lists import LISTS
 
 
 @dataclass(frozen=True, slots=True)

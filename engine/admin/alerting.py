@@ -12,19 +12,19 @@ from dataclasses import replace
 from datetime import datetime
 from math import ceil
 
-from ..alerts.builtin import BUILT_IN
-from ..alerts.conditions import check
-from ..alerts.notifications import Callback
-from ..alerts.rules import AlertRule, AlertRules, Level
-from ..alerts.states import AlertEvent
-from ..coordination.cluster_settings import webhook_url
+from ..catalog.alert_rules import AlertRule, AlertRules, Level
+from ..consensus.coordination.cluster_settings import webhook_url
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
 from ..lazy import dataclass
-from ..results.result import Result
-from ..system_tables.lists import LISTS
+from ..monitoring.alerts.builtin import BUILT_IN
+from ..monitoring.alerts.conditions import check
+from ..monitoring.alerts.notifications import Callback
+from ..monitoring.alerts.states import AlertEvent
 from ..types import Parameters
 from .activity import Activity
+from .system_tables.lists import LISTS
 
 RULES_MAX = 500
 """How many rules there may be: all are looked at, again and again."""

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import TypeVar
 
-from ..services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
-from ..sql.words import Words
+from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..parser.words import Words
 from ..types import Row, quote_identifier, quote_string
 from .hosts import Open, execute_alone
 

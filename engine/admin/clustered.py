@@ -8,7 +8,7 @@ from ..errors import OperationalError
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..services.cluster import Cluster
+    from ..gateway.services.cluster import Cluster
 
 
 def cluster_of(gateway: Gateway) -> Cluster:

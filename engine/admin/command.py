@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from ..access.rights import Right
 from ..errors import Notice
+from ..gateway.results.result import Result
 from ..lazy import dataclass
-from ..results.result import Result
 from ..types import Column, Parameters, Row
 from .grammar import Arguments, Grammar
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..gateway.own_settings import READABLE
-from ..sql.classify import StatementKind, classify
-from ..sql.lexer import Lexeme, significant
+from ..parser.classify import StatementKind, classify
+from ..parser.lexer import Lexeme, significant
 from . import registry
 
 DATABASE = "admin"

@@ -14,22 +14,22 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from ..access.rights import Right
-from ..coordination import locks as leased
-from ..coordination.cluster_settings import setting_named
-from ..coordination.store import TTL_MAX_S, Store
+from ..consensus.coordination import locks as leased
+from ..consensus.coordination.cluster_settings import setting_named
+from ..consensus.coordination.store import TTL_MAX_S, Store
 from ..errors import LockTimeoutError, NotSupportedError, ProgrammingError, StoreUnavailableError
 from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
+from ..gateway.services.sessions import Client
 from ..lazy import dataclass
-from ..results.result import Result
-from ..services.sessions import Client
-from ..sql.lexer import Kind, significant
+from ..parser.lexer import Kind, significant
 from ..storage import interruption
 from ..transactions.locks import Mode
 from ..types import Parameters, quote_string
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
-    from ..services.cluster import Cluster, NodeState
+    from ..gateway.services.cluster import Cluster, NodeState
 
 _OWNERS = itertools.count(1)
 

@@ -13,17 +13,17 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from ..coordination.groups import GroupRecords
-from ..coordination.moves import begun_move
+from ..consensus.coordination.groups import GroupRecords
+from ..consensus.coordination.moves import begun_move
 from ..errors import Error, OperationalError, ProgrammingError
-from ..sql.durations import milliseconds, shown
+from ..parser.durations import milliseconds, shown
 from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..services.cluster import ClusterEvent, NodeState
-    from ..services.groups import Groups, GroupState
+    from ..gateway.services.cluster import ClusterEvent, NodeState
+    from ..gateway.services.groups import Groups, GroupState
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""
@@ -143,8 +143,8 @@ class Failover:
 
     def _can_be_taken(self, node: str) -> list[bool]:
         """For each group that a node keeps, whether the balancer is going to free the node of it."""
-        from ..balancing.rules import frees  # Late: no other command parses statements.
-        from ..measuring.survey import survey
+        from ..sharding.rebalancing.rules import frees  # Late: no other command parses statements.
+        from .measurements.survey import survey
 
         state = survey(self._gateway).state
         move = begun_move(cluster_of(self._gateway).store)

@@ -22,8 +22,8 @@ from collections.abc import Sequence
 from dataclasses import field
 
 from ..lazy import dataclass
-from ..sql.lexer import Kind, Lexeme
-from ..sql.words import Words
+from ..parser.lexer import Kind, Lexeme
+from ..parser.words import Words
 
 _TOKEN = re.compile(r"'\w+'|\w+ \[, …\]|[a-z]\w* …|\w+|[^\w\s]")
 

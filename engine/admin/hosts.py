@@ -9,8 +9,8 @@ from ..errors import Notice
 from ..types import Parameters
 
 if TYPE_CHECKING:
+    from ..gateway.results.result import Result
     from ..planner.plan import Plan
-    from ..results.result import Result
 
 
 class OpenSession(Protocol):
@@ -44,7 +44,7 @@ Open = Callable[[], OpenSession]
 
 def execute_alone(open_session: Open, sql: str, parameters: Parameters = None) -> Result:
     """Run a statement in a session of its own. Its rows are kept in memory, since they outlive the session."""
-    from ..results.result import Result
+    from ..gateway.results.result import Result
 
     session = open_session()
     try:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Literal
 
+from ..gateway.services.server import Listener, Pool
 from ..lazy import dataclass
 from ..monitoring.slow_queries import SlowQuery
-from ..services.server import Listener, Pool
-from ..system_tables.lists import LISTS
-from ..system_tables.statements import statement_row
 from .alerting import Alerting
+from .system_tables.lists import LISTS
+from .system_tables.statements import statement_row
 
 
 @dataclass(frozen=True, slots=True)

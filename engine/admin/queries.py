@@ -9,8 +9,8 @@ from ..types import Parameters
 from .hosts import Open, execute_alone
 
 if TYPE_CHECKING:
+    from ..gateway.results.result import Result
     from ..planner.plan import Plan
-    from ..results.result import Result
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 Promises: every command has a grammar, help, and an example that works; a statement means the command whose name is the
 longest that it begins with.
-Leaves to others: which words there are before the registry is loaded (`sql/classify.py`, as a test sees to),
+Leaves to others: which words there are before the registry is loaded (`parser/classify.py`, as a test sees to),
 checking rights (`access`).
 """
 
@@ -12,10 +12,10 @@ import difflib
 from collections.abc import Sequence
 
 from ..errors import ProgrammingError
-from ..results.result import Result
-from ..sql.classify import classify
-from ..sql.lexer import Lexeme, significant
-from ..sql.words import Words
+from ..gateway.results.result import Result
+from ..parser.classify import classify
+from ..parser.lexer import Lexeme, significant
+from ..parser.words import Words
 from ..types import Column
 from .command import Call, Command, rows_result
 from .commands import (

@@ -2,7 +2,7 @@
 
 Promises: a check compares what the nodes held at one position of a log, while changes go on. Each group has a log and
 a primary of its own, and checks itself, all at the same time. One without a primary keeps no other from it.
-Leaves to others: the checksums (`measuring/checksums.py`).
+Leaves to others: the checksums (`measurements/checksums.py`).
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ..coordination.groups import node_of_member
+from ..consensus.coordination.groups import node_of_member
 from ..errors import Error, InternalError, OperationalError
+from ..gateway.services.group_queries import answers_of
 from ..lazy import dataclass
-from ..services.group_queries import answers_of
 from ..storage.checksum import Checksum, TablePart
 from ..types import Row, quote_identifier
 
 if TYPE_CHECKING:
-    from ..services.cluster import Cluster, ReplicaChecksums
-    from ..services.groups import Groups, GroupState
+    from ..gateway.services.cluster import Cluster, ReplicaChecksums
+    from ..gateway.services.groups import Groups, GroupState
 
 _NO_PRIMARY = "57P03"
 _DECISIONS = ("main", "group_decisions")

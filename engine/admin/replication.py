@@ -10,11 +10,11 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ..coordination.cluster_settings import SETTINGS
-from ..coordination.groups import GroupRecords, no_such_group, node_of_member
+from ..consensus.coordination.cluster_settings import SETTINGS
+from ..consensus.coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
-from ..services.group_queries import answer_of
-from ..services.groups import tables_in
+from ..gateway.services.group_queries import answer_of
+from ..gateway.services.groups import tables_in
 from ..storage import interruption
 from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
@@ -23,9 +23,9 @@ from .sharding import Name, quoted_name
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..results.result import Result
-    from ..services.cluster import ReplicaState
-    from ..services.groups import Groups, GroupState
+    from ..gateway.results.result import Result
+    from ..gateway.services.cluster import ReplicaState
+    from ..gateway.services.groups import Groups, GroupState
 
 __all__ = ["Difference", "ReplicaCheck", "Replication"]
 

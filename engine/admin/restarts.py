@@ -14,16 +14,16 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..coordination.kept_lease import KeptLease
-from ..coordination.store import Put, Transaction, absent
+from ..consensus.coordination.lease_keeper import KeptLease
+from ..consensus.coordination.store import Put, Transaction, absent
 from ..errors import Error, OperationalError
-from ..services.sessions import Client
+from ..gateway.services.sessions import Client
 from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..services.cluster import PrimarySession
+    from ..gateway.services.cluster import PrimarySession
 
 _KEY = b"restarting"
 _LEASE_S = 30.0

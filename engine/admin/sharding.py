@@ -1,7 +1,7 @@
 """`db.sharding`: tables and their shards.
 
 Promises: what it tells is what `duckraft.tables` and `duckraft.shards` show.
-Leaves to others: making tables (`running/defining`), strategies (`sharding`).
+Leaves to others: making tables (`commands/ddl`), strategies (`sharding`).
 """
 
 from __future__ import annotations
@@ -12,21 +12,15 @@ from typing import Any
 from ..catalog.model import GroupedTable, Table
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
 from ..lazy import dataclass
-from ..results.result import Result
+from ..parser.lexer import significant
+from ..parser.names import name_at
 from ..sharding.values import name_list
-from ..sql.lexer import significant
-from ..sql.names import name_at
-from ..system_tables.grouped import (
-    groups_of,
-    holds,
-    places_of,
-    shard_rows_over_groups,
-    table_rows_over_groups,
-)
-from ..system_tables.shards import shard_rows, table_rows
 from ..types import Column, Parameters, Row, quote_identifier
 from .strategies import Strategy
+from .system_tables.grouped import groups_of, holds, places_of, shard_rows_over_groups, table_rows_over_groups
+from .system_tables.shards import shard_rows, table_rows
 
 Name = str | tuple[str, ...]
 """A table: as SQL writes its name (`orders`, `sales."Old Orders"`), or the parts of its name."""

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
-from ..services.subscriptions import SubscriptionStatus
+from ..gateway.services.subscriptions import SubscriptionStatus
 from ..types import quote_identifier, quote_string
 from .hosts import Open, execute_alone
 

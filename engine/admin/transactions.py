@@ -6,13 +6,13 @@ from types import TracebackType
 from typing import TYPE_CHECKING
 
 from ..gateway.gateway import Gateway
-from ..sql.isolation import Isolation
+from ..parser.isolation import Isolation
 from ..types import Parameters
 from .activity import Activity
 from .hosts import Open, OpenSession
 
 if TYPE_CHECKING:
-    from ..results.result import Result
+    from ..gateway.results.result import Result
 
 
 class OpenTransaction:

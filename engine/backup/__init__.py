@@ -5,8 +5,8 @@ that log is a state that a crash could have left. A restore therefore replays up
 recovery does the rest when the directory is opened.
 
 - `sources.py`: in a cluster, the archived log is the Raft log, whose records carry timestamps while archiving is on. An
-  embedded database timestamps its WAL and catalogs with one clock and merges them (`services/merged_logs.py`), which
-  costs each commit one clock read.
+  embedded database timestamps its WAL and catalogs with one clock and merges them (`gateway/services/merged_logs.py`),
+  which costs each commit one clock read.
 - `relay.py` writes a segment every second to a spool on the local disk and uploads it from there, with one thread for
   each step (`shipping.py`). Logs wait only for the spool, because the Raft log is held in memory and cannot wait for a
   remote store. Only committed records are sent, so an old and a new primary may overlap without fencing. Replicas spool

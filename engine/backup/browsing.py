@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from ..archive.changes import Change, Changes
-from ..archive.coverage import Coverage
-from ..archive.timeline import Segment, Timeline
 from ..errors import LogDamagedError
 from ..storage import interruption
+from ..storage.archive.changes import Change, Changes
+from ..storage.archive.coverage import Coverage
+from ..storage.archive.timeline import Segment, Timeline
 
 
 def changes_in(timeline: Timeline, segments: Iterable[Segment], scratch: Path) -> Iterator[Change]:

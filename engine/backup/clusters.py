@@ -3,7 +3,7 @@
 All are taken to one time. No commit has an earlier one than what has caused it (`duckraft.proxy.node.carried_time`), so
 that is a state which a crash of all nodes could have left.
 Promises: a moment that a group with tables does not have is refused. The outline is written last.
-Leaves to others: each database (`restoring.py`), how they lie (`coordination/outline.py`).
+Leaves to others: each database (`restoring.py`), how they lie (`consensus/coordination/outline.py`).
 """
 
 from __future__ import annotations
@@ -12,17 +12,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from ..archive.objects import Objects
-from ..archive.timeline import BaseBackup, Timeline, shown
 from ..catalog.store import CatalogStore
-from ..coordination.outline import GROUPS_NAME, HOME_NAME, OUTLINE_NAME, GroupOutline, Outline, group_in
+from ..consensus.coordination.outline import (
+    GROUPS_NAME,
+    HOME_NAME,
+    OUTLINE_NAME,
+    GroupOutline,
+    Outline,
+    group_in,
+)
 from ..errors import DataError, Error
-from ..groups.names import PREFIX, decider_of
-from ..groups.steps import HOME
+from ..gateway.services.groups import groups_used
 from ..lazy import dataclass
-from ..services.groups import groups_used
 from ..storage import duck, interruption
+from ..storage.archive.objects import Objects
+from ..storage.archive.timeline import BaseBackup, Timeline, shown
 from ..storage.directory import replace_file
+from ..transactions.distributed.names import PREFIX, decider_of
+from ..transactions.distributed.steps import HOME
 from .outlines import archived_groups, group_location, outlines_from
 from .restoring import LATEST, Restored, Target, choose, new_directory, restore
 from .scratch_database import ScratchPlace

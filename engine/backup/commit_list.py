@@ -10,16 +10,16 @@ from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from ..archive.changes import Commit
-from ..archive.timeline import Timeline
 from ..catalog.model import Catalog, TableState
 from ..catalog.store import decode
 from ..gateway.names import REPLACEMENT
-from ..services.backups import CommitInfo
-from ..sql.classify import classify
-from ..sql.lexer import significant
-from ..sql.moments import datetime_of
-from ..sql.target import beginning_of, name_of_target
+from ..gateway.services.backups import CommitInfo
+from ..parser.classify import classify
+from ..parser.lexer import significant
+from ..parser.target import beginning_of, name_of_target
+from ..parser.timestamps import datetime_of
+from ..storage.archive.changes import Commit
+from ..storage.archive.timeline import Timeline
 from ..storage.operations import RUN_PREPARED, Operation, StoredParts
 from .browsing import changes_in
 

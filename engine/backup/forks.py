@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..archive.objects import unpack
-from ..archive.records import Record, Stretch, decode
-from ..archive.spool import Spool
-from ..archive.timeline import Segment, Timeline
+from ..storage.archive.objects import unpack
+from ..storage.archive.records import Record, Stretch, decode
+from ..storage.archive.spool import Spool
+from ..storage.archive.timeline import Segment, Timeline
 
 Marks = dict[int, tuple[int, int, str]]
 """By position: the time, kind and transaction of a record."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from ..archive.timeline import BaseBackup, Timeline, timelines
 from ..errors import DataError, Error
+from ..storage.archive.timeline import BaseBackup, Timeline, timelines
 from .restoring import Target, choose
 
 _OTHER_KEY = "F0000"

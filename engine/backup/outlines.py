@@ -1,6 +1,6 @@
 """What a timeline has of a cluster beside the database that has the catalog.
 
-    <timeline>/cluster/<time>      its outline from then on (`coordination/outline.py`)
+    <timeline>/cluster/<time>      its outline from then on (`consensus/coordination/outline.py`)
     <timeline>/groups/<id>/        the archive of a group, laid out like any other
 
 All functions raise errors.Error as `Objects` does.
@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
-from ..archive.retention import remove
-from ..archive.timeline import Timeline
-from ..coordination.outline import Outline
+from ..consensus.coordination.outline import Outline
+from ..storage.archive.retention import remove
+from ..storage.archive.timeline import Timeline
 
 _OUTLINES, _GROUPS = "cluster", "groups"
 

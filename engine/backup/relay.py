@@ -15,11 +15,11 @@ import threading
 from collections.abc import Callable, Sequence
 from itertools import chain
 
-from ..archive.coverage import Coverage
-from ..archive.objects import pack
-from ..archive.records import Encoder
-from ..archive.spool import Spool
-from ..archive.timeline import BaseBackup, Segment, Timeline
+from ..storage.archive.coverage import Coverage
+from ..storage.archive.objects import pack
+from ..storage.archive.records import Encoder
+from ..storage.archive.spool import Spool
+from ..storage.archive.timeline import BaseBackup, Segment, Timeline
 from .forks import differs, last_marks, spooled
 from .sources import Source
 from .troubles import log

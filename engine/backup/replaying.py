@@ -12,18 +12,18 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
-from ..archive.changes import CatalogChange, Change, Commit
-from ..archive.timeline import BaseBackup, Timeline
 from ..catalog.model import Catalog
 from ..catalog.store import MemoryCatalogStore, decode
+from ..commands.ddl.recovery import attach_shards
 from ..errors import Error, LogDamagedError, QueryCanceledError
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
+from ..gateway.shards.definitions import last_change
+from ..gateway.shards.names import use_shard
 from ..replication.following import follow
-from ..running.defining.recovery import attach_shards
-from ..shards.definitions import last_change
-from ..shards.names import use_shard
 from ..storage import duck, interruption, operations, settings
+from ..storage.archive.changes import CatalogChange, Change, Commit
+from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import DataDirectory
 from ..transactions.store import CHECKPOINT_BYTES
 from .base_backups import fetch

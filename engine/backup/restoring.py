@@ -14,15 +14,15 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ..archive.changes import Change, Changes, Commit
-from ..archive.objects import Objects
-from ..archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..catalog.subscriptions import of_copy
 from ..errors import DataError, OperationalError
 from ..lazy import dataclass
 from ..storage import interruption
+from ..storage.archive.changes import Change, Changes, Commit
+from ..storage.archive.objects import Objects
+from ..storage.archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from .relay import IDLE_S

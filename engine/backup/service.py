@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ..archive.timeline import BaseBackup, Timeline
 from ..gateway.gateway import Gateway
-from ..services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
-from ..services.sessions import Client
-from ..sql.moments import datetime_of
+from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..gateway.services.sessions import Client
+from ..parser.timestamps import datetime_of
+from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.interruption import CancellableLock
 from .archiver import Archiver
 from .commit_list import last_commits

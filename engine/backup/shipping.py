@@ -10,10 +10,10 @@ import threading
 import time
 from collections.abc import Callable
 
-from ..archive.spool import Spool
-from ..archive.timeline import Segment, Timeline
 from ..errors import OperationalError
 from ..storage import interruption
+from ..storage.archive.spool import Spool
+from ..storage.archive.timeline import Segment, Timeline
 from ..threads import start_thread
 from .relay import FOREIGN, Relay
 from .sources import Source

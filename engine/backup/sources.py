@@ -1,7 +1,7 @@
 """Where the records of an archive come from: the journal of a cluster, or the logs of an embedded database.
 
 Promises: a source gives what is committed, and nothing else. So any node may send what it has, whoever leads.
-Leaves to others: the source of an embedded database (`services/merged_logs.py`).
+Leaves to others: the source of an embedded database (`gateway/services/merged_logs.py`).
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Protocol
 
-from ..archive.records import Kind, Record, Stretch
 from ..catalog.model import Catalog
+from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import OperationalError
-from ..raft.messages import Entry, EntryKind
 from ..replication import records
 from ..replication.journal import Journal
+from ..storage.archive.records import Kind, Record, Stretch
 from ..transactions.store import ShardStore
 
 _CONFIRM_S = 1.0

@@ -9,18 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..archive.timeline import BaseBackup, Timeline
+from ..admin.measurements.checksums import Moment
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..catalog.uncommitted import locked_names
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..gateway.gateway import Gateway
 from ..gateway.names import REPLACEMENT
-from ..measuring.checksums import Moment
-from ..services.backups import Verification
-from ..sql.lexer import significant
-from ..sql.moments import datetime_of
+from ..gateway.services.backups import Verification
+from ..parser.lexer import significant
+from ..parser.timestamps import datetime_of
 from ..storage import interruption
+from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.checksum import Checksums, TablePart
 from .archiver import Archiver
 from .restoring import Target

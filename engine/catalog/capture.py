@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
-from ..sql.subscribe import parse_names, written
+from ..parser.subscribe import parse_names, written
 from ..types import Column
 
 if TYPE_CHECKING:

@@ -18,11 +18,11 @@ from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 from ..access.codec import access_from_json, access_to_json
 from ..access.roles import Access
-from ..alerts.codec import rules_from_json, rules_to_json
-from ..alerts.rules import AlertRules
 from ..errors import Error
-from ..sql.sort_keys import SortKey
+from ..parser.sort_keys import SortKey
 from ..types import Column
+from .alert_codec import rules_from_json, rules_to_json
+from .alert_rules import AlertRules
 from .archiving import ArchiveSettings
 from .declarations import TableIndex
 from .model import (

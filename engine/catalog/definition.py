@@ -2,7 +2,7 @@
 
 Promises: a table that comes out can be loaded and routed; what the clauses cannot mean is refused with the reason and
 the position. Values inside clauses are evaluated by the caller's DuckDB, with the type of the key column.
-Leaves to others: making the table (`running/defining/tables.py`).
+Leaves to others: making the table (`commands/ddl/tables.py`).
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..parser.clauses import ShardClause
 from ..sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,
@@ -24,7 +25,6 @@ from ..sharding import (
     Strategy,
     from_json,
 )
-from ..sql.clauses import ShardClause
 from ..types import Column
 from .colocation import are_alike
 from .model import REFERENCE_SHARD, Catalog, Table

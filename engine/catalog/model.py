@@ -14,11 +14,11 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
-from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..lazy import dataclass
-from ..sql.sort_keys import SortKey
+from ..parser.sort_keys import SortKey
 from ..types import Column, quote_identifier, quote_string
+from .alert_rules import AlertRules
 from .archiving import ArchiveSettings
 from .capture import SCHEMA
 from .declarations import LocalDeclaration, TableIndex

@@ -2,7 +2,7 @@
 
 A task belongs to the home database. A shadow is a table once more, under its own name in other files: of the home
 database, or of a group's, whose own catalog names it then. At the switch the two change places.
-Leaves to others: the rules (`resharding`), carrying them out (`running/resharding`).
+Leaves to others: the rules (`resharding`), carrying them out (`cluster/resharding`).
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class Kept:
 class Progress:
     """rows: those that are to be copied, and their bytes. rows_moved: those of them that get another shard.
 
-    part, row, end: where the copy goes on, as `running/resharding/mover.py` counts.
+    part, row, end: where the copy goes on, as `cluster/resharding/mover.py` counts.
     """
 
     rows: int = 0

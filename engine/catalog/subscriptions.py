@@ -1,6 +1,6 @@
 """Subscriptions to PostgreSQL publications, and the tables that they mirror.
 
-Leaves to others: how far each has come, which commits with the rows and is therefore a table (`subscriber/origins.py`).
+Leaves to others: how far each has come, which commits with the rows and is therefore a table (`cdc/mirror/origins.py`).
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ They are kept beside the tables, as owners are, since no shard needs them and no
 from __future__ import annotations
 
 from ..lazy import dataclass
-from ..sql.sort_keys import SortKey, sort_key_text
+from ..parser.sort_keys import SortKey, sort_key_text
 from ..types import quote_string
 
 

@@ -2,7 +2,7 @@
 
 Promises: they follow from a catalog and nothing else. One whose table is gone, or something that its body needs, is no
 trigger any more, though a crash may have left its definition.
-Leaves to others: making and dropping them (`running/defining/triggers.py`), firing them (`running/dml/triggers.py`).
+Leaves to others: making and dropping them (`commands/ddl/triggers.py`), firing them (`executor/dml/triggers.py`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from functools import lru_cache
 from ..access.roles import RELATION, Object
 from ..errors import InternalError
 from ..lazy import dataclass
-from ..sql.triggers import TriggerParts, parse_trigger
+from ..parser.triggers import TriggerParts, parse_trigger
 from ..types import quote_identifier
 from .model import Catalog, Definition
 

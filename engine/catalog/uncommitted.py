@@ -2,7 +2,7 @@
 
 Its statements take effect at once, as they do outside of a transaction. The catalog keeps the way back with them, so
 whoever has the database next, after a crash or a failover, has that too.
-Leaves to others: keeping it up, and going the way back (`running/defining/transactional/`).
+Leaves to others: keeping it up, and going the way back (`commands/ddl/transactional/`).
 """
 
 from __future__ import annotations

@@ -21,20 +21,6 @@ temporary views or tables (`lending.py`). Plans, logs, replicas and privileges t
 
 from __future__ import annotations
 
-from ..dbapi_types import (
-    BINARY,
-    DATETIME,
-    NUMBER,
-    ROWID,
-    STRING,
-    Binary,
-    Date,
-    DateFromTicks,
-    Time,
-    TimeFromTicks,
-    Timestamp,
-    TimestampFromTicks,
-)
 from ..errors import (
     DatabaseError,
     DataError,
@@ -52,6 +38,20 @@ from .connection import Connection
 from .cursor import Cursor
 from .runner import Message
 from .sessions import AnyDatabase, AnySession
+from .type_objects import (
+    BINARY,
+    DATETIME,
+    NUMBER,
+    ROWID,
+    STRING,
+    Binary,
+    Date,
+    DateFromTicks,
+    Time,
+    TimeFromTicks,
+    Timestamp,
+    TimestampFromTicks,
+)
 
 __all__ = [
     "BINARY",

@@ -9,7 +9,6 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary, proxy
 
-from ..dbapi_types import Description
 from ..errors import (
     DatabaseError,
     DataError,
@@ -23,8 +22,8 @@ from ..errors import (
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
 from ..forking import stays_here
-from ..results.opening import WantsArrow
-from ..results.result import Result
+from ..gateway.results.query_start import WantsArrow
+from ..gateway.results.result import Result
 from ..session import Session
 from ..types import Parameters
 from .calls import Calls
@@ -36,6 +35,7 @@ from .relations.outcome import with_rows
 from .runner import Message, Runner
 from .sessions import AnyDatabase, AnySession
 from .sharing import Share
+from .type_objects import Description
 from .watching import Watch, is_watched
 
 if TYPE_CHECKING:
@@ -238,7 +238,7 @@ class Connection(Further, Fetching):
         after: from this position on instead. snapshot: first the rows that the tables have there. until_now: it ends
         behind what is committed by now. patience_s: for how long it tries to connect again when it has lost its server.
         """
-        from ..sql.subscribe import Subscribe
+        from ..parser.subscribe import Subscribe
         from .subscriptions import Subscription, names_in  # Late: few programs follow tables.
 
         return Subscription(self, Subscribe(names_in([table, *more]), after, snapshot, until_now), patience_s)

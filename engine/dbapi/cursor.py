@@ -6,20 +6,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any
 
-from ..dbapi_types import (
-    Description,
-    description,
-)
 from ..errors import (
     InterfaceError,
     ProgrammingError,
 )
-from ..results.result import Result
+from ..gateway.results.result import Result
 from ..types import Parameters, Row
 from .exceptions import named
 from .fetching import Fetching
 from .ingesting import ingest
 from .runner import Message
+from .type_objects import Description, description
 
 if TYPE_CHECKING:
     from .connection import Connection

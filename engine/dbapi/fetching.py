@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 from ..errors import (
     ProgrammingError,
 )
-from ..results import frames
-from ..results.result import Result
-from ..results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS
+from ..gateway.results import frames
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS
 from ..types import Row
 
 if TYPE_CHECKING:

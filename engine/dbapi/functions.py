@@ -16,14 +16,14 @@ from functools import partial
 from typing import Any
 
 from ..errors import NotSupportedError
-from ..results.result import Result
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.lexer import significant
+from ..parser.names import folded
+from ..parser.references import Sort, references
+from ..parser.statement import Statement
+from ..parser.target import name_of_target
 from ..session import Session
-from ..sql.classify import StatementKind
-from ..sql.lexer import significant
-from ..sql.names import folded
-from ..sql.references import Sort, references
-from ..sql.statement import Statement
-from ..sql.target import name_of_target
 from ..storage import duck
 from ..types import quote_identifier
 from .exceptions import InvalidInputException
@@ -94,7 +94,7 @@ class Functions:
             self.with_effects.update(map(folded, (name_of_target(sql) or ())[-1:]))
         result.again, source = None, result.source
         if isinstance(source, duck.Connection) and duck.is_exporting(source):
-            from ..results.arrow import waiting_rows  # Late: it needs Arrow.
+            from ..gateway.results.arrow import waiting_rows  # Late: it needs Arrow.
 
             result.held_arrow = partial(waiting_rows, source, result.columns, sql)
 

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..errors import NotSupportedError
-from ..sql.lexer import significant
-from ..sql.references import Sort, references
+from ..parser.lexer import significant
+from ..parser.references import Sort, references
 from ..storage import type_makers
 from ..storage.type_makers import DuckDBPyType
 from ..types import quote_string

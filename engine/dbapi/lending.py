@@ -16,14 +16,14 @@ from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway.connections.transport import arrived, leaving
-from ..results.result import columns_of
-from ..results.row_source import ARROW_BATCH_ROWS
+from ..gateway.results.result import columns_of
+from ..gateway.results.row_source import ARROW_BATCH_ROWS
+from ..parser.classify import StatementKind
+from ..parser.clauses import parse_create_table
+from ..parser.names import folded
+from ..parser.statement import Statement
+from ..parser.target import name_of_target
 from ..session import Session
-from ..sql.classify import StatementKind
-from ..sql.clauses import parse_create_table
-from ..sql.names import folded
-from ..sql.statement import Statement
-from ..sql.target import name_of_target
 from ..storage import duck
 from ..storage.converting import converter
 from ..storage.rows import HANDED_IN

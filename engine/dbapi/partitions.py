@@ -6,7 +6,7 @@
 Promises: a part can be pickled, and read as often as wanted until its partitions are closed; it then has the same rows,
 and as a table in the same order. A read gives all of them or raises. Where a node is lost, another one that has the
 shard is asked.
-Leaves to others: what the parts are, and their moment (`running/partitions`); the way to a server (`Reach`).
+Leaves to others: what the parts are, and their moment (`cluster/partitions`); the way to a server (`Reach`).
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ import pyarrow as pa
 
 from ..database import Database
 from ..errors import InterfaceError, OperationalError, QueryCanceledError
+from ..gateway.results.query_start import always
+from ..gateway.results.sorted_rows import sorted_rows
 from ..lazy import dataclass
-from ..results.opening import always
-from ..results.sorted_rows import sorted_rows
-from ..sql.partitions import Verb, statement_of
+from ..parser.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
 from ..types import Parameters
 

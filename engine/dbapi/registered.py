@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..errors import ProgrammingError
-from ..sql.classify import StatementKind
-from ..sql.lexer import significant
-from ..sql.names import folded, name_at
-from ..sql.statement import Statement
-from ..sql.target import name_of_target, start_of_target
+from ..parser.classify import StatementKind
+from ..parser.lexer import significant
+from ..parser.names import folded, name_at
+from ..parser.statement import Statement
+from ..parser.target import name_of_target, start_of_target
 
 _VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"})
 _PLACES = ((), ("main",), ("temp",), ("temp", "main"))

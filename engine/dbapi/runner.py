@@ -17,14 +17,14 @@ from ..errors import (
     ProgrammingError,
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
-from ..many_rows import run_many
-from ..results.opening import WantsArrow
-from ..results.result import Result
-from ..results.row_source import BATCH_ROWS
-from ..sql.classify import StatementKind, classify
-from ..sql.split import several_statements
-from ..sql.statement import Statement
+from ..gateway.results.query_start import WantsArrow
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS
+from ..parser.classify import StatementKind, classify
+from ..parser.split import several_statements
+from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
+from .executemany import run_many
 from .functions import Functions
 from .lending import NO_ROWS, Frames, Lender, no_frame
 from .registered import check_targets, ended_by

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Protocol
 from ..errors import (
     Notice,
 )
-from ..results.opening import WantsArrow
-from ..results.result import Result
+from ..gateway.results.query_start import WantsArrow
+from ..gateway.results.result import Result
 from ..types import Parameters
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@
 
 Promises: a sink can be pickled, and its copies written to. Nobody sees a row before the commit, and only those of the
 receipts then, each once: what a task has written before it failed or was run again is left out.
-Leaves to others: keeping the rows, inserting them (`running/partitions/sinks.py`).
+Leaves to others: keeping the rows, inserting them (`cluster/partitions/sinks.py`).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import pyarrow as pa
 from ..database import Database
 from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
 from ..lazy import dataclass
-from ..sql.partitions import Verb, statement_of
+from ..parser.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
 from .partitions import close_named
 

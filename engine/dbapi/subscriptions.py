@@ -9,7 +9,7 @@
 Promises: each change comes once and in order, also where a server was lost in the middle of a transaction: the next one
 gives its rows in the same order, and those that were had are passed over. Only rows that a program leaves unread are
 kept in memory.
-Leaves to others: what the rows are (`backup/stream/`), finding a server (`proxy/client/`).
+Leaves to others: what the rows are (`cdc/stream/`), finding a server (`proxy/client/`).
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
 from ..errors import Error, InterfaceError, OperationalError, ProgrammingError, QueryCanceledError
+from ..gateway.results.result import Result
 from ..lazy import dataclass
-from ..results.result import Result
-from ..sql.lexer import significant
-from ..sql.names import name_at
-from ..sql.subscribe import GOES_ON, LEADING, RowKind, Subscribe, written
+from ..parser.lexer import significant
+from ..parser.names import name_at
+from ..parser.subscribe import GOES_ON, LEADING, RowKind, Subscribe, written
 from ..types import Row, quote_string
 from .exceptions import named
 

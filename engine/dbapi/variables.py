@@ -15,11 +15,11 @@ from functools import lru_cache
 from types import FrameType
 from typing import Any
 
-from ..sql.classify import StatementKind, classify
-from ..sql.lexer import significant
-from ..sql.names import folded
-from ..sql.references import Sort, references
-from ..sql.target import name_of_target
+from ..parser.classify import StatementKind, classify
+from ..parser.lexer import significant
+from ..parser.names import folded
+from ..parser.references import Sort, references
+from ..parser.target import name_of_target
 
 _BEFORE_TABLES = ("from", "using", "table", "pivot", "desc", "summarize", "show", "copy")
 _PLAIN_ROWS = re.compile(

@@ -11,7 +11,7 @@ from ..catalog.archiving import ArchiveSettings
 from ..catalog.capture import capture_setting, streamed_keys
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..sql.durations import shown
+from ..parser.durations import shown
 
 _LONGEST_S = 100 * 365 * 86_400
 
@@ -46,7 +46,7 @@ class ArchiveSetting:
             return text
         if self.field == "capture":
             return capture_setting(streamed_keys(text))
-        from ..sql.moments import span_us  # Late: it loads the time zones.
+        from ..parser.timestamps import span_us  # Late: it loads the time zones.
 
         span_s = (span_us(text) or 0) / 1e6
         if not 1 <= span_s <= _LONGEST_S:

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
+from ..parser.parameters import parameters_in
 from ..planner.binder import Function
 from ..planner.estimates import Counted, Estimate, Estimates
-from ..sql.parameters import parameters_in
 from ..storage import duck, interruption
 from ..types import Column, Parameters
 

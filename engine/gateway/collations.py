@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 
 from ..catalog.model import GroupedTable, Table
-from ..shards.definitions import text_of
 from ..storage import duck
+from .shards.definitions import text_of
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _COLLATE = re.compile(r"\bCOLLATE\b", re.IGNORECASE)

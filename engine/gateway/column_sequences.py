@@ -7,11 +7,11 @@ from collections.abc import Sequence as Several
 from dataclasses import replace
 
 from ..catalog.model import Catalog, Sequence, Table
-from ..shards.definitions import defaults_and_generated
-from ..shards.elsewhere import defining_table
-from ..sql.names import folded
-from ..sql.sequences import at_gateway, sequence_names
+from ..parser.names import folded
+from ..parser.sequences import at_gateway, sequence_names
 from .gateway import Gateway
+from .shards.definitions import defaults_and_generated
+from .shards.stub_tables import defining_table
 
 _DRAWS = re.compile(r"nextval\('(?:[^']|'')*'\)")
 _REMEMBERED_TABLES = 4096

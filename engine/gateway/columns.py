@@ -14,13 +14,13 @@ from dataclasses import replace
 from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..shards.elsewhere import defining_table
-from ..shards.states import has_states
-from ..sql.sequences import at_gateway, draws
+from ..parser.sequences import at_gateway, draws
 from ..storage import duck
 from ..storage.table_info import generated_columns
 from ..types import Column, quote_identifier
 from .gateway import Gateway
+from .shards.aggregate_states import has_states
+from .shards.stub_tables import defining_table
 
 _EQUAL_IS_SAME = re.compile(
     r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|BLOB|BIGNUM|BIT|UUID|DATE|TIME"

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from ..errors import Error
 from ..lazy import dataclass
-from ..sql.parameters import parameters_in, position_before_numbering
+from ..parser.parameters import parameters_in, position_before_numbering
 from ..storage import duck
 from ..types import Parameters
 

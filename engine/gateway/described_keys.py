@@ -9,18 +9,18 @@ from __future__ import annotations
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..lazy import regex
-from ..shards.binding import rows_name
-from ..shards.declarations import declared_text, local_constraints
-from ..shards.definitions import text_of
-from ..shards.names import shard_table
-from ..sql.constraints import behind_name
-from ..sql.lexer import significant
-from ..sql.sequences import at_gateway
+from ..parser.constraints import behind_name
+from ..parser.lexer import significant
+from ..parser.sequences import at_gateway
 from ..storage import duck
 from ..types import Parameters, quote_identifier, quote_string
 from .connections import SessionConnections
 from .connections.reach import reached
 from .gateway import Gateway
+from .shards.binding import rows_name
+from .shards.declarations import declared_text, local_constraints
+from .shards.definitions import text_of
+from .shards.names import shard_table
 
 _TRACED = {"null": 2, "key": 3, "default": 4}
 _DESCRIBE = regex(r"(?i)\s*desc(?:ribe)?\b")

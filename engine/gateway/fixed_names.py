@@ -15,8 +15,8 @@ from urllib.parse import quote
 
 from ..catalog.model import Catalog, Definition
 from ..lazy import dataclass
-from ..sql.bodies import Body, bodies, qualified, view_query
-from ..sql.names import folded
+from ..parser.bodies import Body, bodies, qualified, view_query
+from ..parser.names import folded
 from ..storage import duck
 from ..types import quote_identifier, quote_string
 from .home import HOME

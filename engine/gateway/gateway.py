@@ -3,7 +3,7 @@
 Promises: two changes of definitions never run at the same time (`write_lock`). The connection `instance` belongs to
 whoever holds that lock.
 Leaves to others: the catalog in force (`catalog/catalogs.py`), the files of the shards (`shard_files.py`), how tables
-show (`views.py`), opening what exists (`running/opening.py`), statements.
+show (`views.py`), opening what exists (`startup.py`), statements.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar, cast
 
-from ..admission.scheduler import Scheduler
 from ..catalog.archiving import ArchiveSettings
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
@@ -25,9 +24,7 @@ from ..catalog.uncommitted import closed_tables
 from ..errors import Error, InternalError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
-from ..services.databases import MAIN, Databases
-from ..services.sessions import Client, Sessions
-from ..sql.lexer import significant
+from ..parser.lexer import significant
 from ..storage import duck
 from ..storage.directory import DataDirectory
 from ..storage.error_monitor import error_monitor
@@ -37,11 +34,14 @@ from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import quote_string
 from . import user_catalog
+from .admission.scheduler import Scheduler
 from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
 from .home import HOME
 from .instance import open_instance, restore_settings
 from .sequence_blocks import SequenceBlocks
+from .services.databases import MAIN, Databases
+from .services.sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
 from .versions import Changes, ShardVersions, WriteLock
@@ -50,20 +50,20 @@ from .views import GatewayViews
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
     from ..access.permissions import Permissions
-    from ..alerts.conditions import AskingSession
-    from ..alerts.watch import AlertWatch
-    from ..coordination.store import Store
-    from ..results.cache import ResultCache
-    from ..services.access_control import AccessControl
-    from ..services.backups import Backups
-    from ..services.cluster import Cluster, PrimarySession
-    from ..services.groups import Groups
-    from ..services.jobs import JobStatus
-    from ..services.merged_logs import MergedLogs
-    from ..services.server import ServerControl
-    from ..services.standby import StandbyControl
-    from ..services.subscriptions import SubscriptionControl
+    from ..consensus.coordination.store import Store
+    from ..monitoring.alerts.conditions import AskingSession
+    from ..monitoring.alerts.watch import AlertWatch
     from ..transactions.commit_log import ClusterLog
+    from .results.cache import ResultCache
+    from .services.access_control import AccessControl
+    from .services.backups import Backups
+    from .services.cluster import Cluster, PrimarySession
+    from .services.groups import Groups
+    from .services.jobs import JobStatus
+    from .services.merged_logs import MergedLogs
+    from .services.server import ServerControl
+    from .services.standby import StandbyControl
+    from .services.subscriptions import SubscriptionControl
 
 T = TypeVar("T")
 
@@ -321,8 +321,8 @@ class Gateway:
         """Who looks at the rules of alerts, once it was told to start."""
         with self._alerts_lock:
             if self._alerts is None:
-                from ..alerts.builtin import of_standby  # Late: most programs never ask.
-                from ..alerts.watch import AlertWatch
+                from ..monitoring.alerts.builtin import of_standby  # Late: most programs never ask.
+                from ..monitoring.alerts.watch import AlertWatch
 
                 self._alerts = AlertWatch(
                     lambda: of_standby(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts,
@@ -360,7 +360,7 @@ class Gateway:
 
     @cached_property
     def _own_coordination(self) -> Store:
-        from ..coordination.local_store import LocalStore
+        from ..consensus.coordination.local_store import LocalStore
 
         # Its revisions are the tokens of locks, which grow on when the next process has the database.
         return LocalStore(revision=int(time.time() * 1000))
@@ -368,9 +368,9 @@ class Gateway:
     @cached_property
     def access(self) -> AccessControl:
         """Who may log in, and who may do what."""
-        from ..services.access_control import (
-            AccessControl,  # Late: only servers and databases with users need it.
-        )
+        from .services.access_control import (
+            AccessControl,
+        )  # Late: only servers and databases with users need it.
 
         return AccessControl(self)
 

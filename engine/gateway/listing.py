@@ -14,15 +14,15 @@ import re
 from collections.abc import Callable
 
 from ..catalog.model import KeyKind, Table
-from ..shards.elsewhere import defining_table
-from ..shards.names import shard_table, user_table
-from ..sql.lexer import Kind, Lexeme, significant
-from ..sql.names import name_at
-from ..sql.remembering import by_text
-from ..sql.sequences import at_gateway_sql
+from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.names import name_at
+from ..parser.sequences import at_gateway_sql
+from ..parser.text_cache import by_text
 from ..types import quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
+from .shards.names import shard_table, user_table
+from .shards.stub_tables import defining_table
 
 _MENTIONED = re.compile(r"\b(?:desc|describe|show|call|pragma\w*|duckdb_table_sample)\b", re.IGNORECASE)
 _DESCRIBES = frozenset({"DESCRIBE", "DESC", "SHOW"})

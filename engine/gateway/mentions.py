@@ -11,8 +11,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ..lazy import dataclass
-from ..sql.duckdb_tree import name_in, parts_of
-from ..sql.names import folded
+from ..parser.duckdb_tree import name_in, parts_of
+from ..parser.names import folded
 from ..storage import duck
 
 _SERIALIZE = "SELECT system.main.json_serialize_sql(query) FROM (SELECT unnest(?::VARCHAR[]) AS query)"

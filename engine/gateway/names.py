@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ..errors import ProgrammingError
-from ..sql.lexer import significant
-from ..sql.names import check_spelling
+from ..parser.lexer import significant
+from ..parser.names import check_spelling
 from ..types import quote_identifier
 from .gateway import Gateway
 from .home import HOME

@@ -2,7 +2,8 @@
 
 DuckDB exports and copies databases as it finds them attached. What it finds here is what one plain DuckDB would have of
 ours: schemas, types, sequences, tables, macros, views and indexes, and no shards.
-Leaves to others: the rows, and our own clauses (`running/files/exporting.py`, `system_tables/definitions.py`).
+Leaves to others: the rows, and our own clauses (`commands/files/export_database.py`,
+`admin/system_tables/definitions.py`).
 """
 
 from __future__ import annotations
@@ -17,20 +18,20 @@ from ..catalog.capture import SCHEMA
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..lazy import dataclass
-from ..shards.definitions import constraints_of, linked_tables
-from ..shards.elsewhere import defining_table
-from ..shards.states import check_has_no_states
-from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
-from ..sql.insert import CopyParts, parse_copy
-from ..sql.lexer import significant
-from ..sql.names import name_at
-from ..sql.split import split_script
+from ..parser.constraints import columns_at, cut_foreign_keys, without_foreign_keys
+from ..parser.insert import CopyParts, parse_copy
+from ..parser.lexer import significant
+from ..parser.names import name_at
+from ..parser.split import split_script
 from ..storage import duck
 from ..storage.state_types import STATE
 from ..storage.text_files.small import read_script
 from ..types import Column, quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
+from .shards.aggregate_states import check_has_no_states
+from .shards.definitions import constraints_of, linked_tables
+from .shards.stub_tables import defining_table
 from .shown_keys import added_later, whole_text
 from .user_catalog import SEARCH_PATH
 

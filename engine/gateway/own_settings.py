@@ -2,7 +2,7 @@
 
 Their names begin with `duckraft_`, or are PostgreSQL's where its users look for the same. A session keeps their values,
 but for those that are global; SQL reads them as it reads DuckDB's: `SHOW`, `current_setting()`, `duckdb_settings()`.
-Leaves to others: what a value does (`running/settings.py` tells the session).
+Leaves to others: what a value does (`commands/settings.py` tells the session).
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable, Mapping
 from ..catalog.archiving import ArchiveSettings
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..sql.consistency import Consistency
-from ..sql.dialect import Dialect
-from ..sql.durations import milliseconds, shown
-from ..sql.isolation import Isolation, isolation_level
-from ..sql.lexer import Kind, Lexeme, significant
+from ..parser.consistency import Consistency
+from ..parser.dialect import Dialect
+from ..parser.durations import milliseconds, shown
+from ..parser.isolation import Isolation, isolation_level
+from ..parser.lexer import Kind, Lexeme, significant
 from ..types import quote_string
 from .archive_settings import OF_ARCHIVE
 

@@ -6,7 +6,7 @@ catalog is enough for a thousand values, and for any number that one statement d
 is a hundredth of what is left at most, so that crashes do not use it up.
 Promises: a value that was out is not given out again after a crash, unless the sequence cycles or was set back by
 `setval`; what was left of the block is lost, which leaves a gap. Closing the database leaves none.
-Leaves to others: making and dropping sequences (`running/defining/sequences.py`).
+Leaves to others: making and dropping sequences (`commands/ddl/sequences.py`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 from ..catalog.model import Catalog, Sequence
 from ..catalog.standby import takes_no_changes
 from ..errors import Error
-from ..sql.sequences import draws, sequence_names
+from ..parser.sequences import draws, sequence_names
 from ..storage import duck
 from ..types import quote_identifier, quote_string
 from .home import HOME

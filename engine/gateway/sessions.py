@@ -1,5 +1,5 @@
 """The released import path of `Client`, which `Database.session` takes. New code uses `services/sessions.py`."""
 
-from ..services.sessions import Client
+from .services.sessions import Client
 
 __all__ = ["Client"]

@@ -12,12 +12,12 @@ from functools import partial
 
 from ..catalog.declarations import TableIndex
 from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
-from ..shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
-from ..shards.definitions import default_name
-from ..sql.constraints import columns_at, items_of
-from ..sql.lexer import matching_parenthesis, significant
+from ..parser.constraints import columns_at, items_of
+from ..parser.lexer import matching_parenthesis, significant
 from ..storage import duck
 from ..types import quote_identifier
+from .shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
+from .shards.definitions import default_name
 
 AFTER_ALL = 1 << 30
 """This place in the order of a table's constraints follows all those that its shards have."""

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any
 from ..catalog.model import Table, UniqueKey
 from ..planner.estimates import Estimates
 from ..planner.statistics import Bounds, ShardBounds
-from ..shards.definitions import estimated_rows
-from ..shards.names import shard_table
 from ..storage import duck
 from ..storage.row_writes import RowFilter
 from ..transactions.failures import MemtablePinnedError
 from ..types import quote_identifier
+from .shards.definitions import estimated_rows
+from .shards.names import shard_table
 
 if TYPE_CHECKING:
     from .gateway import Gateway

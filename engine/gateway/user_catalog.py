@@ -15,16 +15,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from ..shards import elsewhere
-from ..shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
-from ..sql.full_names import with_full_names
-from ..sql.sequences import at_gateway_sql
+from ..parser.full_names import with_full_names
+from ..parser.sequences import at_gateway_sql
 from ..storage import duck
 from ..types import quote_string
 from . import shown_triggers
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
 from .own_settings import READER, rows_sql
+from .shards import stub_tables
+from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
 from .shown_keys import AFTER_ALL, field_sql
 
 SCHEMA = "memory.duckraft_lists"
@@ -178,7 +178,7 @@ FUNCTIONS = {
     "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
-        CASE t.database_name WHEN '{elsewhere.DATABASE}'
+        CASE t.database_name WHEN '{stub_tables.DATABASE}'
             THEN coalesce((SELECT c.size FROM {_ROW_COUNTS} AS c
                 WHERE c.folded_schema = lower(t.schema_name) AND c.folded_name = lower(t.table_name)), 0)
             ELSE CAST(sum(t.estimated_size) OVER same_table AS BIGINT) END AS estimated_size
@@ -187,7 +187,7 @@ FUNCTIONS = {
         ON lower(v.view_name) = lower(t.table_name) AND lower(v.schema_name) = lower(t.schema_name)
         LEFT JOIN ({PLACEMENTS_SQL}) AS p
         ON p.home = t.database_name AND lower(p.view_name) = lower({rows_name_sql("t.schema_name", "t.table_name")})
-        WHERE (p.home IS NOT NULL OR t.database_name = '{elsewhere.DATABASE}')
+        WHERE (p.home IS NOT NULL OR t.database_name = '{stub_tables.DATABASE}')
         AND v.database_name = 'memory' AND NOT v.internal
         WINDOW same_table AS (PARTITION BY v.view_oid)
         QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid ASC) = 1

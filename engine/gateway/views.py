@@ -15,16 +15,16 @@ from ..catalog.model import Catalog, Comment, Definition, GroupedTable, Table
 from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
 from ..lazy import logger
-from ..shards import elsewhere
-from ..shards.binding import rows_name, view_name, view_sql
-from ..shards.declarations import local_constraints
-from ..shards.definitions import texts_of
 from ..storage import duck
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..types import quote_identifier, quote_string
 from . import shown_triggers
 from .fixed_names import KnownNames, Mentioning, fixed, mentioning
 from .home import HOME
+from .shards import stub_tables
+from .shards.binding import rows_name, view_name, view_sql
+from .shards.declarations import local_constraints
+from .shards.definitions import texts_of
 from .shown_keys import keys_json
 
 log = logger("duckraft.recovery")
@@ -106,7 +106,7 @@ class GatewayViews:
     def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:
         """Make or renew what shows tables whose rows are in groups of nodes."""
         for one in tables:
-            elsewhere.make(self._instance, one)
+            stub_tables.make(self._instance, one)
             for sql in self._keys_sql(one.table):
                 duck.execute(self._instance, sql)
             self._over_groups[one.table.key] = one
@@ -122,7 +122,7 @@ class GatewayViews:
         """Take away what shows such a table."""
         self._over_groups.pop(one.table.key, None)
         self.hide(one.table)
-        elsewhere.drop(self._instance, one.table)
+        stub_tables.drop(self._instance, one.table)
 
     def show_since(self, version: int) -> None:
         """Renew the views of all tables that have changed since the catalog of this version."""

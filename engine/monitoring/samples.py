@@ -2,7 +2,7 @@
 
 Promises: every statement of the same five seconds is as likely to be in it. One that is not taken costs an addition
 and two comparisons; memory is bounded whatever is run. Nobody waits here: where threads meet, one may go uncounted.
-Leaves to others: which tables and keys a statement names (`measuring/uses.py`).
+Leaves to others: which tables and keys a statement names (`admin/measurements/uses.py`).
 """
 
 from __future__ import annotations

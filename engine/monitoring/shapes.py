@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 
 from ..lazy import dataclass, regex
-from ..sql.classify import classify
-from ..sql.fingerprint import lately
-from ..sql.lexer import Kind, scan
+from ..parser.classify import classify
+from ..parser.fingerprint import lately
+from ..parser.lexer import Kind, scan
 
 LONGEST_TEXT = 2048
 """Characters; what stands behind them does not part statements from each other."""

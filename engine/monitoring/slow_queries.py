@@ -22,9 +22,9 @@ from reprlib import Repr
 from ..access.masking import MASK, is_plain
 from ..errors import OperationalError
 from ..lazy import dataclass, logger
+from ..parser.fingerprint import lately
 from ..planner.costs import Costs
 from ..planner.tier import Tier
-from ..sql.fingerprint import lately
 from ..storage.json_lines import JsonLines
 from ..threads import start_thread
 from .execution import Execution

@@ -20,8 +20,8 @@ from opentelemetry.context import Context
 from opentelemetry.trace import SpanKind, Status, StatusCode, set_span_in_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
+from ..parser.classify import StatementKind
 from ..planner.costs import Cost, Costs
-from ..sql.classify import StatementKind
 from ..threads import start_thread
 from .shapes import Shapes
 

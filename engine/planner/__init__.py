@@ -26,7 +26,7 @@ by a fragment of the required shards and columns. The other tiers are optimizati
 - Data movement. Where fragments are streamed, `placing.py` chooses broadcast or shuffle, whichever is estimated to move
   fewer bytes (`moving.py`). TPC-H at scale factor 0.1 moves 103 MB, compared with 422 MB for gathering.
 - Cardinality feedback (`estimates.py`). If a result, stream or profile shows a row count that differs from the estimate
-  by a factor of four (`running/reading/learning.py`), the factor is stored by SQL and by shape, and the query is
-  planned again.
+  by a factor of four (`executor/queries/cardinality_feedback.py`), the factor is stored by SQL and by shape, and the
+  query is planned again.
 - Caching (`cache.py`). Single-shard routes are cached by statement shape, and complete plans by SQL.
 """

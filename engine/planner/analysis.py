@@ -16,7 +16,7 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..lazy import dataclass
-from ..sql.lexer import significant
+from ..parser.lexer import significant
 from .parsing import DIALECT, parse
 
 _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)

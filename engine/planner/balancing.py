@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from ..coordination.cluster_settings import Balancer
+from ..consensus.coordination.cluster_settings import Balancer
 from ..lazy import dataclass
 
 

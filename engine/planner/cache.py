@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 from ..catalog.model import Table, UniqueKey
-from ..sql.fingerprint import fingerprint, lately, literal_value
+from ..parser.fingerprint import fingerprint, lately, literal_value
 from ..storage.row_writes import RowFilter
 from ..types import Parameters
 from .comparison import Comparison, Constant

@@ -15,8 +15,8 @@ from typing import Any
 from sqlglot import exp
 
 from ..lazy import dataclass
+from ..parser.fingerprint import literal_value
 from ..sharding import CANNOT_TELL, Interval, OneOf, Predicate, coerce
-from ..sql.fingerprint import literal_value
 from ..types import Parameters
 
 

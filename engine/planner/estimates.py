@@ -4,7 +4,7 @@ A guess is DuckDB's, or one by rule of thumb. What is learned is the factor by w
 when tables have grown: for the very text that was asked about, and for all that differ from it in literals only.
 Promises: bounded. A guess that was about right stays as it is, and so does its plan. Estimates choose among plans that
 are all right.
-Leaves to others: counting (`running/reading/learning.py`).
+Leaves to others: counting (`executor/queries/cardinality_feedback.py`).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections import OrderedDict
 from enum import Enum, auto
 
 from ..lazy import dataclass
-from ..sql.fingerprint import fingerprint
+from ..parser.fingerprint import fingerprint
 
 FAR = 4
 LEAST_ROWS = 2048

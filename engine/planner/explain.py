@@ -2,7 +2,7 @@
 
 Promises: without costs, the same plan always gives the same text. The names of the values are documented in
 docs/explain.md and only ever added to.
-Leaves to others: measuring (`running/reading/profile.py`, `monitoring/recorder.py`), colours (`shell/`).
+Leaves to others: measuring (`executor/queries/profile.py`, `monitoring/recorder.py`), colours (`shell/`).
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..lazy import dataclass
-from ..sql.lexer import significant
+from ..parser.lexer import significant
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse, receivers
 from .binder import Binder

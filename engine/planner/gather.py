@@ -14,7 +14,7 @@ from sqlglot import exp
 
 from ..catalog.model import Table
 from ..lazy import dataclass
-from ..sql.lexer import Kind, significant
+from ..parser.lexer import Kind, significant
 from ..types import quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot

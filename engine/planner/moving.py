@@ -4,7 +4,7 @@ Whatever moves, moves as little as can be told: the columns that the statement m
 this table leave and, where that pays, only the rows that have a partner: the distinct join keys of the other side go to
 the shards first (*reduction*), unless each shard has those that it needs.
 Promises: what is left behind can change no answer. Estimates decide only among plans that are all right.
-Leaves to others: which tables move where (`placing.py`), moving them (`running/reading/streamed.py`).
+Leaves to others: which tables move where (`placing.py`), moving them (`executor/queries/streamed_binding.py`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from ..sql.lexer import Kind, matching_parenthesis, significant
+from ..parser.lexer import Kind, matching_parenthesis, significant
 from .analysis import Analysis, TableRef, is_sorted_behind
 from .binder import Binder
 from .gather import Replacement

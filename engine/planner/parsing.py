@@ -16,8 +16,8 @@ from sqlglot import exp
 from sqlglot.dialects.duckdb import DuckDB
 from sqlglot.errors import SqlglotError
 
-from ..sql.lexer import Kind, Lexeme, scan, significant
-from ..sql.references import ENDS_CLAUSE
+from ..parser.lexer import Kind, Lexeme, scan, significant
+from ..parser.references import ENDS_CLAUSE
 
 DIALECT = "duckdb"
 # What sqlglot cannot parse is run by DuckDB as it stands: nothing that a user should be warned of.

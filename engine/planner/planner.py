@@ -15,7 +15,7 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, UniqueKey
 from ..lazy import dataclass
-from ..sql.fingerprint import number_parameters
+from ..parser.fingerprint import number_parameters
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse
 from .binder import Binder

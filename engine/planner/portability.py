@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from sqlglot import exp
 
-from ..sql.lexer import significant
+from ..parser.lexer import significant
 from .analysis import Analysis
 from .binder import Binder
 from .filters import Portable

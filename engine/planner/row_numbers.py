@@ -4,7 +4,7 @@ A row's number is DuckDB's on its shard, plus `SHARD_STEP` for each shard before
 nearer to those of one DuckDB, but every insert would give them to other rows than those of which they were read.
 Promises: `*` has no more columns than before. The table that a change is about is left as it is written.
 Leaves to others: where the rows of a shard are read from, and the numbers of that table
-(`running/dml/computed_rows.py`).
+(`executor/dml/computed_rows.py`).
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..errors import NotSupportedError
-from ..sql.names import folded
-from ..sql.reader import Reader
+from ..parser.names import folded
+from ..parser.reader import Reader
 from ..types import quote_identifier
 from .analysis import Analysis, TableRef, analyse
 

@@ -1,7 +1,7 @@
 """Whether the rows of a query are those that its own text gives on each shard, one shard after the other.
 
 Then nobody has to merge them, and each shard can be read by somebody else.
-Leaves to others: which joins a shard can do alone (`block.py`), reading the shards (`running/partitions`).
+Leaves to others: which joins a shard can do alone (`block.py`), reading the shards (`cluster/partitions`).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ..catalog.model import Catalog
-from ..sql.fingerprint import number_parameters
+from ..parser.fingerprint import number_parameters
 from ..types import Parameters
 from .aggregate import grouping_of, groups_stay_apart, is_aggregate
 from .analysis import analyse

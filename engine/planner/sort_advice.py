@@ -11,8 +11,8 @@ from sqlglot import exp
 from ..catalog.model import Catalog, Table
 from ..errors import Error
 from ..lazy import dataclass
-from ..sql.fingerprint import number_parameters
-from ..sql.sort_keys import SortColumn, SortKey, is_sortable
+from ..parser.fingerprint import number_parameters
+from ..parser.sort_keys import SortColumn, SortKey, is_sortable
 from .analysis import analyse, conjuncts
 from .rewrite.names import owner
 

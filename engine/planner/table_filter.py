@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from ..catalog.model import Table
 from ..lazy import dataclass
+from ..parser.names import folded
 from ..sharding import OneOf
-from ..sql.names import folded
 from ..storage.row_writes import Field, RowFilter
 from ..types import INTEGER_TYPES, Parameters, quote_identifier
 from .comparison import Comparison, Operator

@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterator
 from sqlglot import exp
 
 from ..catalog.model import Catalog
-from ..sql.change import parse_change
-from ..sql.lexer import significant
+from ..parser.dml import parse_change
+from ..parser.lexer import significant
 from ..types import quote_identifier
 from .analysis import Analysis, TableRef, analyse, conjuncts, source_count
 from .binder import Binder

@@ -1,7 +1,7 @@
 """Conditions that name rows by a unique key without the shard key: which values they leave.
 
 Promises: if values are told, every row that satisfies the conditions has one of them.
-Leaves to others: which shards have them (`constraints/locator.py`).
+Leaves to others: which shards have them (`gateway/constraints/locator.py`).
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
-from ..coordination.cluster_settings import SETTINGS, ReplicationMode, replication
+from ..consensus.coordination.cluster_settings import SETTINGS, ReplicationMode, replication
 from ..lazy import dataclass
 
 

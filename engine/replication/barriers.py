@@ -18,12 +18,12 @@ import time
 from collections.abc import Iterable
 from functools import partial
 
-from ..coordination.cluster_settings import FAILURE_TIMEOUT_LEAST_MS
-from ..coordination.kept_lease import since_boot_s
+from ..consensus.coordination.cluster_settings import FAILURE_TIMEOUT_LEAST_MS
+from ..consensus.coordination.lease_keeper import since_boot_s
+from ..consensus.raft.core import Raft
+from ..consensus.raft.driver import Driver, Status
+from ..consensus.raft.state import ReadState, Refused
 from ..errors import OperationalError
-from ..raft.core import Raft
-from ..raft.driver import Driver, Status
-from ..raft.state import ReadState, Refused
 from ..storage import interruption
 
 _ATTEMPT_S = 0.5

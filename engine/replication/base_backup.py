@@ -22,11 +22,11 @@ from pathlib import Path
 
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
+from ..consensus.raft.disk_log import DiskLog
+from ..consensus.raft.membership import Malformed, Membership, decode_membership
+from ..consensus.raft.messages import Snapshot
 from ..errors import Error, OperationalError
 from ..gateway.gateway import DEFAULT_SHARDS
-from ..raft.disk_log import DiskLog
-from ..raft.membership import Malformed, Membership, decode_membership
-from ..raft.messages import Snapshot
 from ..storage.directory import (
     CATALOG_NAME,
     JOURNAL_NAME,

@@ -12,8 +12,8 @@ from collections import OrderedDict
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
+from ..admin.measurements.checksums import Moment
 from ..errors import Error, OperationalError
-from ..measuring.checksums import Moment
 from ..storage.checksum import Checksums
 
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ from dataclasses import replace
 
 from ..catalog.model import Catalog
 from ..catalog.uncommitted import redefined
+from ..commands.ddl.objects import is_named_in_logs
 from ..errors import Error
 from ..gateway.gateway import Gateway
 from ..gateway.showing import hide_gone, make_schemas, show_change
-from ..running.defining.objects import is_named_in_logs
 
 
 def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_shown: bool) -> None:

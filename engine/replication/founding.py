@@ -15,14 +15,14 @@ from functools import partial
 from pathlib import Path
 
 from ..catalog.store import CatalogStore
-from ..coordination.outline import Outline, group_in, home_in
+from ..consensus.coordination.outline import Outline, group_in, home_in
+from ..consensus.raft.disk_log import DiskLog
+from ..consensus.raft.membership import Membership
+from ..consensus.raft.messages import Snapshot
 from ..errors import OperationalError, invariant
 from ..gateway.instance import open_instance
-from ..raft.disk_log import DiskLog
-from ..raft.membership import Membership
-from ..raft.messages import Snapshot
-from ..running.opening import open_gateway
-from ..services.groups import groups_used
+from ..gateway.services.groups import groups_used
+from ..startup import open_gateway
 from ..storage.directory import (
     CATALOG_NAME,
     JOURNAL_NAME,

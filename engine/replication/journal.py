@@ -20,11 +20,11 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack
 
+from ..consensus.raft.core import Ready
+from ..consensus.raft.driver import TICK_S, Driver, Status, Storage, Transport
+from ..consensus.raft.messages import Entry, EntryKind, Snapshot
+from ..consensus.raft.state import Reason, Refused, Settings
 from ..errors import Error, InternalError, OperationalError
-from ..raft.core import Ready
-from ..raft.driver import TICK_S, Driver, Status, Storage, Transport
-from ..raft.messages import Entry, EntryKind, Snapshot
-from ..raft.state import Reason, Refused, Settings
 from ..storage import interruption
 from ..storage.log_clock import LogClock
 from .acknowledging import Acknowledging

@@ -6,7 +6,7 @@
     ABORT       nothing: the OPERATIONS of this transaction are of no use
     CATALOG     a catalog as `catalog/store.py` writes it; its name is empty, or `PROGRESS`
     MARK        a place in the log at which nodes look at themselves, with a name in place of a transaction: nothing for
-                checksums of everything, or which shards are read for a query (`running/reading/marked.py`)
+                checksums of everything, or which shards are read for a query (`executor/queries/replica_snapshots.py`)
     PART        the next bytes of a record that is too long for one entry; its last part is an entry of its own kind
 
 `_DATED` in the kind of a record's last entry says that the record's time (8 bytes) follows the name there.

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
+from ..commands.ddl.dropped_indexes import warn
+from ..commands.ddl.recovery import attach_shards
+from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import LogDamagedError, invariant
 from ..gateway.gateway import Gateway
-from ..raft.messages import Entry, EntryKind
-from ..running.defining.dropped_indexes import warn
-from ..running.defining.recovery import attach_shards
 from ..storage.directory import DataDirectory
 from ..transactions.recovery import Commit, replay
 from .failures import BaseBackupNeededError

@@ -20,11 +20,11 @@ from itertools import groupby
 
 from ..catalog.model import Catalog
 from ..catalog.store import decode as decode_catalog
+from ..commands.ddl.dropped_indexes import warn
+from ..commands.ddl.row_versions import is_about_rows, may_be_from_old_versions, rewrite
 from ..errors import Error, LogDamagedError
 from ..gateway.gateway import Gateway
-from ..running.defining.dropped_indexes import warn
-from ..running.defining.row_versions import is_about_rows, may_be_from_old_versions, rewrite
-from ..sql.target import name_of_target
+from ..parser.target import name_of_target
 from ..storage import duck, settings, shard
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.operations import Operation, joined, of_commit

@@ -20,14 +20,14 @@ from functools import partial
 from pathlib import Path
 
 from ..catalog.model import Catalog
+from ..commands.ddl.recovery import attach_shards, settle_definitions, settle_tables, show_all
+from ..commands.ddl.shard_changes import redo
+from ..consensus.raft.driver import Status
 from ..errors import Error, LockTimeoutError, QueryCanceledError, as_error
+from ..executor.queries.replica_snapshots import MarkedSnapshots
 from ..gateway.gateway import Gateway
 from ..gateway.showing import show_change
-from ..raft.driver import Status
-from ..running.defining.recovery import attach_shards, settle_definitions, settle_tables, show_all
-from ..running.defining.shard_changes import redo
-from ..running.reading.marked import MarkedSnapshots
-from ..running.restart import restart
+from ..restart import restart
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore

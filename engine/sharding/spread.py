@@ -2,7 +2,7 @@
 
 A row says nothing about where it belongs, so there is no expression for its shard: `row_number() OVER ()` would make
 DuckDB scan with one thread, and `random()` gives each run another answer and few rows no even spread. Whoever loads
-rows deals out slices of its batches (`running/dml/scatter.py`).
+rows deals out slices of its batches (`executor/dml/scatter.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A DuckDB without tables that a process has for turning frames into rows, and rows into frames.
 
 So values are what DuckDB's own client makes of them, also where the database is on a server.
-Leaves to others: what is converted (`results/frames.py`, `dbapi/lending.py`).
+Leaves to others: what is converted (`gateway/results/frames.py`, `dbapi/lending.py`).
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ Only the compiled core of the client is loaded with this module. The package `du
 long, and gives connections their relations and their ways to and from Arrow: what needs these goes through this module.
 That relies on what DuckDB does not promise: that the core is `_duckdb`, has its types in `_sqltypes`, and does all else
 without the package (`tests/engine/test_first_use.py`); and on `_bind`, without which the package is loaded sooner.
-Leaves to others: which statement to run where (`running`), files and their names (`directory.py`).
+Leaves to others: which statement to run where (`executor`), files and their names (`directory.py`).
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ releases read all other bodies and reject these.
 
 Promises: `decode` gives what `encode` was given, as far as DuckDB can tell; `apply` runs an operation as it was run;
 what `joined` makes of several does what they do.
-Leaves to others: that running it again gives the same (`sql/determinism.py`, `running/dml`), transactions, and
+Leaves to others: that running it again gives the same (`parser/determinism.py`, `executor/dml`), transactions, and
 where the bytes lie (`log.py`).
 """
 

@@ -3,7 +3,7 @@
 Python has no months of intervals, no nanoseconds and no infinite moments. DuckDB keeps what a change has returned, so
 it can leave as the rows of a query do.
 Promises: the change runs once. Nothing of Arrow is imported until somebody wants it.
-Leaves to others: the rows of several shards in one result (`running/dml/returning_order.py`).
+Leaves to others: the rows of several shards in one result (`executor/dml/returning_order.py`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 WantsExact = Callable[[Sequence[Column]], bool | Sequence[str]]
-"""Whether rows of these columns shall come as Arrow, and as which types: `results/opening.py` has it."""
+"""Whether rows of these columns shall come as Arrow, and as which types: `gateway/results/query_start.py` has it."""
 
 _BATCH_ROWS = 16_384
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""

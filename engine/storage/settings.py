@@ -1,7 +1,7 @@
 """Settings of DuckDB that decide on what a statement means, and so on whether it gives the same when it runs again.
 
 Promises: a connection on which `settle` was called has the values of `SETTLED`, wherever and whenever it was opened.
-Leaves to others: which statements depend on them (`sql/determinism.py`).
+Leaves to others: which statements depend on them (`parser/determinism.py`).
 """
 
 from __future__ import annotations

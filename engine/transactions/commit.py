@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING
 
+from .. import crashpoints
 from ..errors import Error, OperationalError
 from ..storage.memory_budget import MemoryBudget
-from ..testing import crashpoints
 from .gate import CommitGate
 from .supervisor import Supervisor
 

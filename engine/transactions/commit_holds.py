@@ -4,7 +4,7 @@ Who reads several databases has each of them hold its commits, looks at all of t
 Promises: what nobody lets go goes on when its time is over; who let it go later learns that a commit was faster.
 Neither those who hold nor those who commit starve. Safe for threads.
 Leaves to others: the order in which databases are held, without which two readers could wait for each other
-(`groups/cuts.py`).
+(`distributed/consistent_snapshot.py`).
 """
 
 from __future__ import annotations

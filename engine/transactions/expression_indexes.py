@@ -16,8 +16,8 @@ from dataclasses import replace
 
 from ..errors import Error, OperationalError, ProgrammingError, invariant
 from ..lazy import dataclass
-from ..sql.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ..sql.names import object_name
+from ..parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ..parser.names import object_name
 from ..storage import duck, settings, shard
 from .locks import Resource, rows_on
 from .transaction import Transaction

@@ -2,7 +2,7 @@
 
 Promises: they last to the end of the transaction. One on a snapshot gets SerializationError for a value of which the
 snapshot does not show all that matters.
-Leaves to others: who takes which (`constraints/checks.py`).
+Leaves to others: who takes which (`gateway/constraints/checks.py`).
 """
 
 from __future__ import annotations

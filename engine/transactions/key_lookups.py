@@ -11,8 +11,8 @@ from itertools import product
 from math import prod
 
 from ..errors import DataError, ProgrammingError
-from ..sql.equalities import Equalities
-from ..sql.parameters import parameters_in
+from ..parser.equalities import Equalities
+from ..parser.parameters import parameters_in
 from ..storage import duck
 from ..storage.settings import Settings, in_force
 from ..types import INTEGER_TYPES, Parameters, quote_string

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 
 from ..errors import Error
 from ..lazy import dataclass, regex
-from ..sql.change import Action, ChangeParts, Match, parse_change
-from ..sql.equalities import equalities
-from ..sql.fingerprint import number_parameters
-from ..sql.insert import parse_conflict, parse_insert
-from ..sql.reader import Reader
-from ..sql.remembering import by_text
-from ..sql.target import name_of_target
+from ..parser.dml import Action, ChangeParts, Match, parse_change
+from ..parser.equalities import equalities
+from ..parser.fingerprint import number_parameters
+from ..parser.insert import parse_conflict, parse_insert
+from ..parser.reader import Reader
+from ..parser.target import name_of_target
+from ..parser.text_cache import by_text
 from ..storage import duck, operations
 from ..storage.operations import Operation
 from ..storage.settings import Settings

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
-from ..sql.lexer import significant
+from ..parser.lexer import significant
 from ..storage import duck
 from ..types import quote_identifier
 

@@ -4,7 +4,7 @@ DuckDB commits a thousand rows in the time of five single ones, so write sets ar
 Promises: a lookup gives the latest committed row. After `flush`, DuckDB has all that was committed before the call. A
 flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush. A checkpoint
 or a compaction step *pins* the memtable, since DuckDB takes no writes meanwhile. A flush then waits, but holds no lock.
-Leaves to others: that DuckDB will take the writes (`running/dml/point`), locks, and flushing before DuckDB needs them.
+Leaves to others: that DuckDB will take the writes (`executor/dml/point`), locks, and flushing before DuckDB needs them.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ The head and small operations are written as a write set. If the transaction its
 DuckDB too, and its rows usually cancel out in the memtable.
 
 Promises: a prepared transaction has its locks for as long as it is there, whoever keeps them. Safe for threads.
-Leaves to others: the two commits (`gateway/connections/preparing.py`), who may end one (`running/transactions.py`).
+Leaves to others: the two commits (`gateway/connections/preparing.py`), who may end one (`commands/transactions.py`).
 """
 
 from __future__ import annotations
@@ -38,14 +38,14 @@ from typing import TYPE_CHECKING
 from ..catalog.capture import PREPARED_TABLE
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
-from ..groups.names import prepared_in, public_name
 from ..lazy import dataclass
-from ..sql.isolation import Isolation
+from ..parser.isolation import Isolation
 from ..storage import duck, shard
 from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, padding
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .batch_locks import rows_of_batch
+from .distributed.names import prepared_in, public_name
 from .key_locks import referred
 from .locks import Mode, Resource, relation
 from .transaction import State, Transaction

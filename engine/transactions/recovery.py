@@ -2,7 +2,7 @@
 
 Promises: afterwards every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery
 changes nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
-Leaves to others: the files (`storage`), the catalog (`running/defining/recovery.py`).
+Leaves to others: the files (`storage`), the catalog (`commands/ddl/recovery.py`).
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from contextlib import ExitStack, closing, suppress
 from functools import partial
 from typing import NamedTuple
 
+from .. import crashpoints
 from ..errors import Error, LogDamagedError
 from ..storage import duck, settings, shard
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import Operation, joined, of_commit
-from ..testing import crashpoints
 from . import records
 from .expression_indexes import ExpressionIndex, indexes_refusing
 from .keyed_writes import KeyedWrites

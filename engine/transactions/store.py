@@ -16,13 +16,13 @@ from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from .. import crashpoints
 from ..catalog.model import REFERENCE_SHARD, Catalog
 from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, interruption, shard
 from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
-from ..testing import crashpoints
 from ..types import Parameters
 from .commit import ShardMutex
 from .commit_log import CommitLog

@@ -3,7 +3,7 @@
 That happens when DuckDB fails to apply a commit that is logged, or invalidates a shard or itself. From the report until
 the restart has replayed the WAL, the instance is *down*: nothing reads it, and nothing new is logged. A commit that is
 already logged succeeds without being applied, since the replay applies it before anybody can look.
-The restart itself is in `running/restart.py`. A database in memory has no WAL, and stays down.
+The restart itself is in `restart.py`. A database in memory has no WAL, and stays down.
 """
 
 from __future__ import annotations

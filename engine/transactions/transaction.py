@@ -1,6 +1,6 @@
 """One transaction: what it is allowed, what it has changed, how it stands.
 
-Leaves to others: its statements (`running`), its end (`transactions.py`).
+Leaves to others: its statements (`executor`), its end (`transactions.py`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import OperationalError
 from ..lazy import dataclass
-from ..sql.isolation import Isolation
+from ..parser.isolation import Isolation
 from .write_set import WriteSet
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 Promises: a transaction ends everywhere or nowhere. Its locks are given up when it has ended, never before. After one
 whose outcome nobody knows, an embedded database takes no changes and no locks until it is opened again.
-Leaves to others: what it does between (`running`), the commit itself (`commit.py`).
+Leaves to others: what it does between (`executor`), the commit itself (`commit.py`).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Protocol
 from ..catalog.model import REFERENCE_SHARD, Catalog, Table
 from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
-from ..sql.isolation import Isolation
+from ..parser.isolation import Isolation
 from ..storage import duck, interruption
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias

@@ -17,12 +17,12 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
+from .. import crashpoints
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import CatalogFileError, LogDamagedError
 from ..storage.directory import DataDirectory, file_error, replace_file, sync_directory
 from ..storage.log import Entry, EntryKind, SegmentedLog
 from ..storage.log_segment import GUARD_HEADER
-from ..testing import crashpoints
 from . import records
 from .local_wal import ALL_SHARDS, check_position, save_checkpoints, unlisted_shard
 

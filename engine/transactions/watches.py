@@ -2,7 +2,7 @@
 
 Promises: a key is told only after the change shows, and every change that ends while a watch is whole is told once:
 nothing is written that was not locked. Keys that were locked and left as they were are told, too. Safe for threads.
-Leaves to others: what is done about them (`resharding/rules.py`).
+Leaves to others: what is done about them (`cluster/resharding/protocol/rules.py`).
 """
 
 from __future__ import annotations

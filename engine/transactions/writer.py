@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError, SerializationError
-from ..sql.target import beginning_of, name_of_target
+from ..parser.target import beginning_of, name_of_target
 from ..storage import duck
 from ..storage.error_monitor import error_monitor
 from ..storage.log import EntryKind

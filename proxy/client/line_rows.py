@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
-from duckraft.engine.results.exact import are_exact
-from duckraft.engine.results.row_source import ARROW_BATCH_ROWS
+from duckraft.engine.gateway.results.exact import are_exact
+from duckraft.engine.gateway.results.row_source import ARROW_BATCH_ROWS
 from duckraft.engine.types import Column, Row
 
 from ..lines.framing import Frame
@@ -20,7 +20,7 @@ from ..lines.rows import row_decoder
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.results.arrow import ArrowRows
+    from duckraft.engine.gateway.results.arrow import ArrowRows
 
     from .session import RemoteSession
 
@@ -66,7 +66,7 @@ class LineRows:
 
     def arrow(self, schema: str) -> ArrowRows:
         """The rows behind a header that has this schema."""
-        from duckraft.engine.results.arrow import ArrowRows  # Late: these need Arrow.
+        from duckraft.engine.gateway.results.arrow import ArrowRows  # Late: these need Arrow.
 
         from ..lines.batches import read_batches, read_schema
 
@@ -82,7 +82,7 @@ class LineRows:
 
         For a header that has `again`, before the session's next request.
         """
-        from duckraft.engine.results.arrow import rows_of_values  # Late: it needs Arrow.
+        from duckraft.engine.gateway.results.arrow import rows_of_values  # Late: it needs Arrow.
 
         session = self._session
         if self._is_begun:

@@ -27,10 +27,10 @@ from duckraft.engine.errors import (
     ProgrammingError,
     QueryCanceledError,
 )
-from duckraft.engine.results.opening import WantsArrow, always, exactly
-from duckraft.engine.results.result import Result
-from duckraft.engine.results.row_source import BATCH_ROWS
-from duckraft.engine.sql.split import single_statement
+from duckraft.engine.gateway.results.query_start import WantsArrow, always, exactly
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.row_source import BATCH_ROWS
+from duckraft.engine.parser.split import single_statement
 from duckraft.engine.types import Column, Parameters
 
 from ..lines.framing import Frame

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import Counter, deque
 from typing import TYPE_CHECKING
 
+from duckraft.engine.gateway.services.sessions import session_state
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.monitoring.figures import Figures
 from duckraft.engine.monitoring.shapes import Shape
-from duckraft.engine.services.sessions import session_state
 
 if TYPE_CHECKING:
     from duckraft.engine.gateway.gateway import Gateway

@@ -22,8 +22,8 @@ from urllib.parse import urlsplit
 from duckraft.engine.access.login import is_loopback
 from duckraft.engine.access.rights import Right
 from duckraft.engine.errors import Error
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.services.sessions import Client
 
 from ..log_ins import came_too_early
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
+from duckraft.engine.dispatch.name_resolution.repeatability import moment_of
 from duckraft.engine.errors import (
     Error,
     InternalError,
@@ -22,15 +23,14 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     as_error,
 )
+from duckraft.engine.gateway.results.lossless import lossless
+from duckraft.engine.gateway.results.query_start import WantsArrow, always, exactly
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.row_source import BATCH_ROWS
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.resolving.repeating import moment_of
-from duckraft.engine.results.lossless import lossless
-from duckraft.engine.results.opening import WantsArrow, always, exactly
-from duckraft.engine.results.result import Result
-from duckraft.engine.results.row_source import BATCH_ROWS
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.sql.classify import StatementKind, classify
-from duckraft.engine.sql.split import StatementText, split_script
+from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.split import StatementText, split_script
 from duckraft.engine.storage.returning import texts
 
 from ..authentication import Exchange

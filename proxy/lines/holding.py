@@ -3,15 +3,15 @@
 DuckDB must know that before a query starts. So the first rows leave as values at once, which is the end of most
 queries, and only the rest of a long one waits. Arrow takes a second run.
 Promises: that run is used only if it has read what the first one has; else the client gets the values of the first.
-Leaves to others: which queries can be repeated (`engine/resolving/repeating.py`).
+Leaves to others: which queries can be repeated (`engine/dispatch/name_resolution/repeatability.py`).
 """
 
 from __future__ import annotations
 
+from duckraft.engine.dispatch.name_resolution.repeatability import Moment, is_repeatable
 from duckraft.engine.errors import Error
-from duckraft.engine.resolving.repeating import Moment, is_repeatable
-from duckraft.engine.results.result import Result
-from duckraft.engine.results.row_source import nests_too_deep
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.row_source import nests_too_deep
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 

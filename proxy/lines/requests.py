@@ -46,8 +46,8 @@ class Statements:
 
     exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
     are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
-    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/results/lossless.py`. hold: whether
-    rows may wait for a Fetch. frames: whether Arrow is sent in binary frames instead of base64.
+    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/gateway/results/lossless.py`. hold:
+    whether rows may wait for a Fetch. frames: whether Arrow is sent in binary frames instead of base64.
     """
 
     id: Id

@@ -21,7 +21,7 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.errors import DataError, ProgrammingError
-from duckraft.engine.sql.type_names import Type, parse_type
+from duckraft.engine.parser.type_names import Type, parse_type
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Column, Row
 

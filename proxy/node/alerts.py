@@ -4,18 +4,18 @@ One rule, that there is no primary, each looks at for itself: nobody may be ther
 
 Promises: whoever looks next goes on where the last one was, so that nothing is told twice because of a failover; what
 was told less than a moment before the node failed may be. Each node can tell how the alerts are.
-Leaves to others: looking and telling (`duckraft.engine.alerts`).
+Leaves to others: looking and telling (`duckraft.engine.monitoring.alerts`).
 """
 
 from __future__ import annotations
 
 import logging
 
-from duckraft.engine.alerts.snapshots import decode, encode
-from duckraft.engine.alerts.watch import AlertWatch
-from duckraft.engine.alerts.webhook import Origin
-from duckraft.engine.coordination.cluster_settings import UNNAMED, webhook_url, with_defaults
-from duckraft.engine.services.cluster import Cluster
+from duckraft.engine.consensus.coordination.cluster_settings import UNNAMED, webhook_url, with_defaults
+from duckraft.engine.gateway.services.cluster import Cluster
+from duckraft.engine.monitoring.alerts.snapshots import decode, encode
+from duckraft.engine.monitoring.alerts.watch import AlertWatch
+from duckraft.engine.monitoring.alerts.webhook import Origin
 
 from .duties import Duties
 from .links.links import Links

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
-from duckraft.engine.coordination.cluster_settings import SETTINGS
-from duckraft.engine.coordination.outline import GroupOutline, Outline
+from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
+from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
@@ -32,8 +32,8 @@ from .groups.guest import Guest
 from .repeating import Repeating
 
 if TYPE_CHECKING:
-    from duckraft.engine.archive.timeline import Timeline
     from duckraft.engine.backup.archiver import Status
+    from duckraft.engine.storage.archive.timeline import Timeline
 
 _LOOK_S = 1.0
 _NUDGE_S = 0.5

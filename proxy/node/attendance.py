@@ -12,8 +12,8 @@ import logging
 import threading
 from collections.abc import Callable, Iterable, Sequence
 
-from duckraft.engine.coordination.membership import Member, Presence
-from duckraft.engine.coordination.mirror import Mirror
+from duckraft.engine.consensus.coordination.membership import Member, Presence
+from duckraft.engine.consensus.coordination.mirror import Mirror
 from duckraft.engine.errors import (
     Error,
     InterfaceError,

@@ -4,7 +4,8 @@ Promises: one piece at a time, by the statement that SHOW ADVICE shows, each not
 noted in the coordination store while it lasts: the next primary finishes it, or takes it back if a new node is lost.
 Rows move by tasks, which outlive a primary by themselves; while one is at work, whoever asked for it, nothing
 else is begun. While nothing changes, it measures once in an interval; with `'advise'` once in ten, for the trends.
-Leaves to others: the advice and when it is due (`duckraft.engine.balancing`), measuring (`duckraft.engine.measuring`).
+Leaves to others: the advice and when it is due (`duckraft.engine.sharding.rebalancing`), measuring
+(`duckraft.engine.admin.measurements`).
 """
 
 from __future__ import annotations
@@ -18,21 +19,21 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.clustered import cluster_of
-from duckraft.engine.balancing.advice import Move
-from duckraft.engine.balancing.patience import Patience
-from duckraft.engine.balancing.rules import advise
 from duckraft.engine.catalog.resharding import Stage
-from duckraft.engine.coordination.groups import GroupRecords
-from duckraft.engine.coordination.moves import begin_move, begun_move, end_move
+from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.moves import begin_move, begun_move, end_move
 from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
-from duckraft.engine.sql.durations import milliseconds
+from duckraft.engine.parser.durations import milliseconds
+from duckraft.engine.sharding.rebalancing.advice import Move
+from duckraft.engine.sharding.rebalancing.rules import advise
+from duckraft.engine.sharding.rebalancing.schedule import Patience
 
 from .repeating import Repeating
 
 if TYPE_CHECKING:
-    from duckraft.engine.balancing.state import State
     from duckraft.engine.catalog.resharding import Task
     from duckraft.engine.database import Database
+    from duckraft.engine.sharding.rebalancing.state import State
 
 _LOOK_S = 1.0
 _CALM_S = 2.0
@@ -120,7 +121,9 @@ class Balancer:
                 self._patience.followed(advice, self._acted_s)
 
     def _measure(self, now_s: float) -> State:
-        from duckraft.engine.measuring.survey import survey  # Late: a node starts sooner without the parser.
+        from duckraft.engine.admin.measurements.survey import (
+            survey,
+        )  # Late: a node starts sooner without the parser.
 
         self._measured_s = now_s
         return survey(self._database.gateway).state

@@ -1,4 +1,4 @@
-"""The cluster as a node knows it, for its own sessions: `duckraft.engine.services.cluster.Cluster`.
+"""The cluster as a node knows it, for its own sessions: `duckraft.engine.gateway.services.cluster.Cluster`.
 
 Promises: what this tells is what the nodes have said lately, so it can be asked without a quorum.
 Leaves to others: replication (`duckraft.engine.replication`), what the node does by itself (`duties.py`), connections
@@ -14,24 +14,24 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from duckraft.engine.coordination.cluster_settings import checked
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.membership import Member, Membership, MemberState
-from duckraft.engine.coordination.store import Store
+from duckraft.engine.admin.measurements.checksums import decode, encode
+from duckraft.engine.consensus.coordination.cluster_settings import checked
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState
+from duckraft.engine.consensus.coordination.store import Store
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, SerializationError
-from duckraft.engine.measuring.checksums import decode, encode
-from duckraft.engine.raft.membership import Change, ChangeKind
-from duckraft.engine.replication.records import Kind, Record
-from duckraft.engine.replication.replica import Replica
-from duckraft.engine.services.cluster import (
+from duckraft.engine.gateway.services.cluster import (
     ClusterEvent,
     NodeState,
     PrimarySession,
     ReplicaChecksums,
     ReplicaState,
 )
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.sql.consistency import Consistency
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.consistency import Consistency
+from duckraft.engine.replication.records import Kind, Record
+from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage import interruption
 from duckraft.engine.types import Row
 

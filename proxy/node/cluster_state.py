@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from duckraft.engine.coordination.cluster_settings import SETTINGS, ClusterSettings, with_defaults
-from duckraft.engine.coordination.configuration import ClusterConfiguration, Configuration
-from duckraft.engine.coordination.kept_mirror import KeptMirror
-from duckraft.engine.coordination.membership import Member, Presence
+from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS, ClusterSettings, with_defaults
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration, Configuration
+from duckraft.engine.consensus.coordination.membership import Member, Presence
+from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
 
 from .coordination import Coordination
 from .events import Events

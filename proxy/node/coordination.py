@@ -1,7 +1,7 @@
 """The coordination store as a member of the cluster has it: kept by the nodes themselves, or in an etcd (`etcd.py`).
 
-Leaves to others: consensus and the stores (`duckraft.engine.coordination`), how a node comes to belong to the cluster
-(`joining.py`).
+Leaves to others: consensus and the stores (`duckraft.engine.consensus.coordination`), how a node comes to belong to the
+cluster (`joining.py`).
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from duckraft.engine.coordination.membership import Member, Membership
-from duckraft.engine.coordination.raft_store import RaftStore
-from duckraft.engine.coordination.store import Store
-from duckraft.engine.coordination.watchable_keyspace import WatchableKeySpace
-from duckraft.engine.raft import membership as group
-from duckraft.engine.raft.disk_log import DiskLog
-from duckraft.engine.raft.node import Node
+from duckraft.engine.consensus.coordination.membership import Member, Membership
+from duckraft.engine.consensus.coordination.raft_store import RaftStore
+from duckraft.engine.consensus.coordination.store import Store
+from duckraft.engine.consensus.coordination.watchable_keyspace import WatchableKeySpace
+from duckraft.engine.consensus.raft import membership as group
+from duckraft.engine.consensus.raft.disk_log import DiskLog
+from duckraft.engine.consensus.raft.node import Node
 
 from .high_water import HighWaterMarks
 from .links.links import Links

@@ -16,11 +16,11 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from duckraft.engine.consensus.raft.disk_log import DiskLog
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
+from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.raft.disk_log import DiskLog
-from duckraft.engine.raft.membership import Change, ChangeKind, Membership
-from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import base_backup
 from duckraft.engine.replication.failures import BaseBackupNeededError, not_primary
 from duckraft.engine.replication.journal import SETTINGS, Journal

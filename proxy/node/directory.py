@@ -26,7 +26,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.coordination.outline import home_in
+from duckraft.engine.consensus.coordination.outline import home_in
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage.directory import (
     CATALOG_NAME,

@@ -4,7 +4,7 @@ It tells the others how it is and hears how they are, and sees to it that what f
 of the primary (`office.py`), the events (`events.py`), the coordination store.
 
 Promises: nothing here holds up a statement.
-Leaves to others: elections (`duckraft.engine.raft`), telling all this (`cluster.py`).
+Leaves to others: elections (`duckraft.engine.consensus.raft`), telling all this (`cluster.py`).
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from duckraft.engine.catalog.store import NEWEST_FORMAT
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
 from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.replication.replica import Replica
-from duckraft.engine.sql.durations import milliseconds
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
 from duckraft.engine.version import __version__

@@ -4,7 +4,7 @@ Only what the nodes agree on is there: members, settings, who is present. The da
 so reads, changes and failovers go on while etcd is away.
 Promises: a node starts without etcd, and goes by what it knew last. Keys that etcd has lost, as after a restore from an
 older backup, the primary puts back: nobody counts as removed for that.
-Leaves to others: etcd's protocol (`duckraft.engine.coordination.etcd`).
+Leaves to others: etcd's protocol (`duckraft.engine.consensus.coordination.etcd`).
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from duckraft.engine.coordination.copied_store import CopiedStore
-from duckraft.engine.coordination.etcd import EtcdStore
-from duckraft.engine.coordination.etcd_gateway import Login
-from duckraft.engine.coordination.kept_lease import KeptLease
-from duckraft.engine.coordination.membership import Member, Membership
-from duckraft.engine.coordination.ownership import claim, owner
-from duckraft.engine.coordination.store import Store
+from duckraft.engine.consensus.coordination.copied_store import CopiedStore
+from duckraft.engine.consensus.coordination.etcd import EtcdStore
+from duckraft.engine.consensus.coordination.etcd_gateway import Login
+from duckraft.engine.consensus.coordination.lease_keeper import KeptLease
+from duckraft.engine.consensus.coordination.membership import Member, Membership
+from duckraft.engine.consensus.coordination.ownership import claim, owner
+from duckraft.engine.consensus.coordination.store import Store
+from duckraft.engine.consensus.raft.membership import Change
 from duckraft.engine.errors import Error, ProgrammingError, StoreUnavailableError
-from duckraft.engine.raft.membership import Change
 from duckraft.engine.storage.text_files.small import as_text
 
 from ..tls import client_context

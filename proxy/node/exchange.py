@@ -3,7 +3,7 @@
 That node has a session at each of them. It tells some to run a query and to offer its rows, then others to fetch them.
 Groups are clusters of their own, so who fetches shows the secret that all share, as one does who joins.
 Promises: who fetches slowly slows the sender down, in bounded memory. Only who was told an offer's name finds it.
-Leaves to others: the sessions (`sessions.py`), keeping rows (`duckraft.engine.results.offered`).
+Leaves to others: the sessions (`sessions.py`), keeping rows (`duckraft.engine.gateway.results.shuffle_output`).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.services.groups import Offer
+from duckraft.engine.gateway.services.groups import Offer
 
 from .links.links import Links
 from .links.requests import Answer, ask
@@ -26,7 +26,7 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.results.offered import OfferedRows
+    from duckraft.engine.gateway.results.shuffle_output import OfferedRows
 
 _SERVICE = "offered-rows"
 _PIECE_S = 5.0
@@ -64,7 +64,7 @@ class Exchange:
 
     def fetch(self, offers: Sequence[Offer], part: int) -> pa.RecordBatchReader:
         """A part of each of these, as it is read. Raises errors.Error, of class 08 for a node that is lost."""
-        from duckraft.engine.results.offered import fetched  # Late: it needs Arrow.
+        from duckraft.engine.gateway.results.shuffle_output import fetched  # Late: it needs Arrow.
 
         return fetched(self._pieces(offer, part) for offer in offers)
 
@@ -102,7 +102,7 @@ class Exchange:
             return self._outside
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
-        from duckraft.engine.results.offered import gone
+        from duckraft.engine.gateway.results.shuffle_output import gone
 
         name, part = json.loads(request)
         rows = self._offered.get(name)

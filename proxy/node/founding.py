@@ -13,10 +13,10 @@ import logging
 import shutil
 from pathlib import Path
 
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.groups import Group, GroupRecords
-from duckraft.engine.coordination.outline import GroupOutline, Outline, group_in, home_in
-from duckraft.engine.coordination.store import Store
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
+from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline, group_in, home_in
+from duckraft.engine.consensus.coordination.store import Store
 from duckraft.engine.errors import ProgrammingError, StoreUnavailableError
 from duckraft.engine.replication import base_backup
 from duckraft.engine.replication.founding import check_source, found_from

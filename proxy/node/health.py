@@ -11,10 +11,10 @@ from __future__ import annotations
 import threading
 import time
 
+from duckraft.engine.admin.measurements.machine import Ailment, ailments_of_machine
+from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.measuring.machine import Ailment, ailments_of_machine
-from duckraft.engine.raft.driver import Status
 from duckraft.engine.storage import duck
 from duckraft.engine.threads import start_thread
 

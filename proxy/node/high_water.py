@@ -8,7 +8,7 @@ outlives every single node.
 
 Promises: what was never durable is not missed, nor is anything once all nodes have ended: a cluster that is restored
 from backups as a whole starts.
-Leaves to others: what has to be durable before it is acknowledged (`duckraft.engine.raft`).
+Leaves to others: what has to be durable before it is acknowledged (`duckraft.engine.consensus.raft`).
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
+from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.raft.driver import Status
 from duckraft.engine.types import quote_identifier
 
 from .links.links import Links

@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
-from duckraft.engine.coordination.membership import Member
+from duckraft.engine.consensus.coordination.membership import Member
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, StoreUnavailableError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.raft.membership import Change, ChangeKind
 
 from .coordination import Coordination
 from .links.links import Links

@@ -6,7 +6,7 @@ well enough to serve.
 A planned failover lets the successor catch up, has new transactions wait until the open ones have ended, and only then
 transfers the leadership. If they do not end soon, the waiting ones go on, and a later attempt waits longer.
 Promises: no transaction is aborted unless it outlasts all attempts, or has written nothing and outlasts `_IDLE_S`.
-Leaves to others: elections (`duckraft.engine.raft`).
+Leaves to others: elections (`duckraft.engine.consensus.raft`).
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ import threading
 import time
 from collections.abc import Iterable, Mapping
 
-from duckraft.engine.coordination.membership import MemberState
+from duckraft.engine.consensus.coordination.membership import MemberState
+from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.raft.driver import Status
 from duckraft.engine.replication.replica import BEHIND_ENTRIES, Replica
 from duckraft.engine.threads import start_thread
 from duckraft.engine.transactions.transaction import State, Transaction

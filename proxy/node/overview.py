@@ -1,16 +1,16 @@
 """How the nodes of a cluster are, as one of them has heard it: the rows of SHOW NODES and SHOW REPLICAS.
 
 Leaves to others: hearing it (`reports.py`, `failure_detector.py`), showing it
-(`duckraft.engine.system_tables`).
+(`duckraft.engine.admin.system_tables`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from duckraft.engine.coordination.membership import Member
+from duckraft.engine.consensus.coordination.membership import Member
+from duckraft.engine.gateway.services.cluster import NodeState, ReplicaState
 from duckraft.engine.replication.replica import Replica
-from duckraft.engine.services.cluster import NodeState, ReplicaState
 
 from .duties import IMMEDIATE, RECOVERY, Duties
 from .reports import primary_among

@@ -17,8 +17,8 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.replication.failures import BaseBackupNeededError
 
@@ -54,7 +54,18 @@ _SPREAD_S = 2.0
 _MEMORY_S = 2.0
 _TASKS_S = 2.0
 _DISK_FULL = "53100"
-_PRELOADED = ("alerts", "gateway", "measuring", "planner", "results", "running", "storage", "transactions")
+_PRELOADED = (
+    "admin.measurements",
+    "cluster",
+    "commands",
+    "dispatch",
+    "executor",
+    "gateway",
+    "monitoring.alerts",
+    "planner",
+    "storage",
+    "transactions",
+)
 SWITCH_S = 0.0005
 """After how long a busy thread of Python lets another one run. A commit goes through many short steps on several nodes:
 with Python's 5 ms, one busy session lengthens a round trip between nodes from 1 to 25 ms in one case of twenty."""

@@ -1,11 +1,11 @@
-"""The messages of a Raft group, on a channel of the links (`duckraft.engine.raft.driver.Transport`)."""
+"""The messages of a Raft group, on a channel of the links (`duckraft.engine.consensus.raft.driver.Transport`)."""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable
 
-from duckraft.engine.raft.membership import Malformed
+from duckraft.engine.consensus.raft.membership import Malformed
 
 from .links.links import Links
 

@@ -5,8 +5,8 @@ piece says that the query still runs. Whoever hangs up stops it.
 
 Promises: who reads slowly slows the other node down, in bounded memory. What others keep for a node that is lost they
 soon give up.
-Leaves to others: snapshots at a mark (`duckraft.engine.running.reading.marked`), who reads what (`spread` beside it),
-compression (`links/requests.py`).
+Leaves to others: snapshots at a mark (`duckraft.engine.executor.queries.replica_snapshots`), who reads what (`spread`
+beside it), compression (`links/requests.py`).
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from duckraft.engine.coordination.cluster_settings import Balancer
-from duckraft.engine.coordination.membership import MemberState
+from duckraft.engine.consensus.coordination.cluster_settings import Balancer
+from duckraft.engine.consensus.coordination.membership import MemberState
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.planner.balancing import Reader
 from duckraft.engine.replication.records import Kind, Record

@@ -7,7 +7,7 @@
 Promises: the session works for the same client, who has logged in once; its user's rights are looked at there as here.
 A node trusts the others in that, which have proved that they belong to the cluster. Rows that a statement there reads
 go ahead of it, are streamed into it (`LoadStream`), or are fetched from third nodes (`exchange.py`).
-Leaves to others: what is sent there (`duckraft.engine.running`), the connections (`links`).
+Leaves to others: what is sent there (`duckraft.engine.executor`), the connections (`links`).
 """
 
 from __future__ import annotations
@@ -24,18 +24,18 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
-from duckraft.engine.results.lossless import lossless
-from duckraft.engine.results.opening import Always, WantsArrow, exactly
-from duckraft.engine.results.result import Result
-from duckraft.engine.running import fencing
-from duckraft.engine.running.distributed.connections.load_stream import LoadStream
-from duckraft.engine.running.forwarding.at_primary import transaction_lost
-from duckraft.engine.running.holding import refusal
-from duckraft.engine.services.groups import Offer
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.executor import fencing
+from duckraft.engine.executor.remote.failover_wait import refusal
+from duckraft.engine.executor.remote.primary_session import transaction_lost
+from duckraft.engine.gateway.results.lossless import lossless
+from duckraft.engine.gateway.results.query_start import Always, WantsArrow, exactly
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.services.groups import Offer
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces, unpacked
 from duckraft.engine.types import Column, Parameters, Row
 
@@ -60,7 +60,7 @@ _WITH_FRAMES, _WITH_ROWS, _WITHOUT_ROWS = "session-with-frames", "session-with-r
 _EXCHANGES = b'{"exchange": '
 """How that of a statement begins which offers its rows to other nodes, or reads theirs."""
 _CASTS = b'{"casts": true, '
-"""How that of one begins whose rows are to come as `engine/results/lossless.py` says."""
+"""How that of one begins whose rows are to come as `engine/gateway/results/lossless.py` says."""
 _STARTED_S = 10.0
 """How long a client of another node waits for this node's server, which may be about to start."""
 _LOAD_WINDOW_BYTES = 3 << 20
@@ -384,7 +384,7 @@ class NodeConnection(LinesConnection):
             rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
             with rows:
                 return self.session.execute(sql, parameters, rows)
-        from duckraft.engine.running.distributed.queries.shuffle_source import offer  # Late: it needs Arrow.
+        from duckraft.engine.cluster.distributed.queries.shuffle_source import offer  # Late: it needs Arrow.
 
         self._withdraw()
         result = self.session.execute(sql, parameters, arrow=exactly)

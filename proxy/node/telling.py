@@ -2,7 +2,7 @@
 load.
 
 Promises: all are asked at the same time, and whoever does not answer in time keeps nobody.
-Leaves to others: which tables (`duckraft.engine.system_tables.everywhere`), who may read them.
+Leaves to others: which tables (`duckraft.engine.admin.system_tables.cluster_wide`), who may read them.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from duckraft.engine.admin.system_tables.cluster_wide import OF_A_NODE
+from duckraft.engine.admin.system_tables.lists import OF_THIS_NODE
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.storage.value_codec import read_value, write_value
-from duckraft.engine.system_tables.everywhere import OF_A_NODE
-from duckraft.engine.system_tables.lists import OF_THIS_NODE
 from duckraft.engine.types import Row
 
 from .links.links import Links
 from .links.services import Peer
 
 if TYPE_CHECKING:
-    from duckraft.engine.coordination.membership import Member
+    from duckraft.engine.consensus.coordination.membership import Member
     from duckraft.engine.gateway.gateway import Gateway
 
     from .duties import Duties
@@ -76,10 +76,10 @@ class Telling:
         return [b"%d" % self._gateway.access.sessions_of(request.decode())]
 
     def _answer_measured(self, _: Peer, _request: bytes) -> Iterable[bytes]:
-        from duckraft.engine.measuring.meter import (  # Late: a node starts sooner without the parser.
+        from duckraft.engine.admin.measurements.meter import (
             Meter,
             encode,
-        )
+        )  # Late: a node starts sooner without the parser.
 
         return [encode(self._gateway.shared(Meter).read())]
 

@@ -4,7 +4,7 @@ A primary is one whom most voters follow. One that is cut off, or too busy to sp
 longer; and one that has died has said so last.
 
 Promises: what this tells is as old as the reports of the others, so it can be asked without a quorum.
-Leaves to others: elections (`duckraft.engine.raft`), telling people (`events.py`, the alert `no_primary`).
+Leaves to others: elections (`duckraft.engine.consensus.raft`), telling people (`events.py`, the alert `no_primary`).
 """
 
 from __future__ import annotations

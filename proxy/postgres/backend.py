@@ -4,7 +4,8 @@ Promises: what the chapters on message flow say of Query, Parse, Bind, Describe,
 statements in one Query, or between two Syncs, are one transaction, unless the client has begun one itself; a statement
 that cannot run in a transaction (a definition) commits what came before it.
 Leaves to others: sockets and log-in (`connection.py`), the bytes of messages (`writer.py`) and values (`values`), which
-statements PostgreSQL has that the engine lacks (`statements`), PostgreSQL's catalog (`duckraft.engine.pg_catalog`).
+statements PostgreSQL has that the engine lacks (`statements`), PostgreSQL's catalog
+(`duckraft.engine.postgres.pg_catalog`).
 """
 
 from __future__ import annotations
@@ -16,22 +17,23 @@ from contextlib import suppress
 from typing import Any
 
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
-from duckraft.engine.pg_catalog.filling import refresh
-from duckraft.engine.pg_catalog.types import as_in_catalog
-from duckraft.engine.results.result import Result
-from duckraft.engine.running.switches import ABOUT_ROWS, OutdatedTranslationError
-from duckraft.engine.running.translations import Translated
-from duckraft.engine.sql.classify import StatementKind
-from duckraft.engine.sql.listed import with_first_row
-from duckraft.engine.sql.literals import selects_literals
-from duckraft.engine.sql.split import split_script
+from duckraft.engine.executor.layout_changes import ABOUT_ROWS, OutdatedTranslationError
+from duckraft.engine.executor.translations import Translated
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.classify import StatementKind
+from duckraft.engine.parser.literal_rows import with_first_row
+from duckraft.engine.parser.literals import selects_literals
+from duckraft.engine.parser.split import split_script
+from duckraft.engine.postgres.column_bounds import named
+from duckraft.engine.postgres.pg_catalog.population import refresh
+from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
+from duckraft.engine.postgres.value_checks import with_digits
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column
 
 from ..connection import ConnectionLost
 from ..server import RUN_WHILE_PAUSED, Listening
 from . import cached_series, messages, writer
-from .bounds import named
 from .link import Link
 from .portal import Portal
 from .preparing import (
@@ -53,7 +55,6 @@ from .statements.cursors import Fetch
 from .statements.ending import begins_or_ends, find_transaction
 from .statements.tags import tag, tag_of_no_rows
 from .values import takes_arrow
-from .written import with_digits
 
 _BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
 

@@ -8,7 +8,7 @@ no effect, so `backend.py` reports every error.
 from __future__ import annotations
 
 from duckraft.engine.errors import Error
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.parser.classify import StatementKind
 
 from . import writer
 from .portal import Portal

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.admin import console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.pg_catalog.activity import process
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.postgres.pg_catalog.activity import process
 
 from ..connection import Connection, ConnectionLost
 from ..databases import NAMES_OF_MAIN

@@ -18,12 +18,11 @@ from uuid import UUID
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.gateway.columns import insertable_columns
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.insert import parse_insert
+from duckraft.engine.parser.names import folded
+from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.session import Session
-from duckraft.engine.sql.insert import parse_insert
-from duckraft.engine.sql.names import folded
 from duckraft.engine.types import Column, quote_identifier
-
-from .bounds import bound_of
 
 _BLANK = r"[ \t\r\n]*+"
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'

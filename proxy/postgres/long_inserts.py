@@ -2,7 +2,7 @@
 
 DuckDB would take ten times as long to parse it, as often as rights, types and shards are asked about.
 Promises: the rows are those that the statement says. Leaves to others: lists of plain literals, which the engine reads
-by itself (`duckraft.engine.sql.listed`).
+by itself (`duckraft.engine.parser.literal_rows`).
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error
-from duckraft.engine.pg_catalog.types import duckdb_type, pg_type
-from duckraft.engine.results.result import Result
-from duckraft.engine.running.dml.pinned_keys import MOST_KEYS
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.executor.dml.pinned_keys import MOST_KEYS
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.classify import StatementKind
+from duckraft.engine.postgres.pg_catalog.types import duckdb_type, pg_type
+from duckraft.engine.postgres.statement import Statement
+from duckraft.engine.postgres.value_checks import written
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.types import Parameters, quote_identifier
 
 from .inserted_rows import Destination, Rows, Takes, destination_of, rows_in
-from .statements.statement import Statement
-from .written import written
 
 if TYPE_CHECKING:
     from .state import ClientState

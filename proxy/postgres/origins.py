@@ -15,13 +15,13 @@ from threading import Lock
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from duckraft.engine.dialects.naming import column_names
 from duckraft.engine.errors import Error
+from duckraft.engine.executor.context import Context
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.pg_catalog.layout import INFORMATION, SCHEMA, relations
-from duckraft.engine.running.context import Context
-from duckraft.engine.sql.fingerprint import lately
-from duckraft.engine.sql.names import folded
+from duckraft.engine.parser.fingerprint import lately
+from duckraft.engine.parser.names import folded
+from duckraft.engine.postgres.dialect.column_names import column_names
+from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 

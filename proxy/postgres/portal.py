@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.results.result import Result
 
 from .preparing import Prepared
 from .row_stream import RowStream

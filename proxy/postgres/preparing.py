@@ -12,12 +12,21 @@ from dataclasses import field, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin import console
-from duckraft.engine.dialects.additions import goes_by_values, is_about_catalog, translated
-from duckraft.engine.dialects.additions.moments import ZONED
-from duckraft.engine.dialects.additions.untyped import types_of_texts
+from duckraft.engine.commands.describe import Described, parameter_count
 from duckraft.engine.errors import NotSupportedError, OperationalError
+from duckraft.engine.executor.translations import has_same_definitions, in_dialect
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.pg_catalog.types import (
+from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.declared_types import NUMERIC
+from duckraft.engine.parser.dialect import Dialect
+from duckraft.engine.parser.explain import parse_explain
+from duckraft.engine.parser.literal_rows import LONG, with_first_row
+from duckraft.engine.parser.literals import selects_literals
+from duckraft.engine.parser.target import name_of_target
+from duckraft.engine.postgres.dialect.additions import goes_by_values, is_about_catalog, translated
+from duckraft.engine.postgres.dialect.additions.time_offsets import ZONED
+from duckraft.engine.postgres.dialect.additions.untyped import types_of_texts
+from duckraft.engine.postgres.pg_catalog.types import (
     BPCHAR,
     TEXT,
     VARCHAR,
@@ -27,15 +36,8 @@ from duckraft.engine.pg_catalog.types import (
     is_unbounded,
     pg_type,
 )
-from duckraft.engine.running.describing import Described, parameter_count
-from duckraft.engine.running.translations import has_same_definitions, in_dialect
-from duckraft.engine.sql.classify import StatementKind, classify
-from duckraft.engine.sql.declared_types import NUMERIC
-from duckraft.engine.sql.dialect import Dialect
-from duckraft.engine.sql.explain import parse_explain
-from duckraft.engine.sql.listed import LONG, with_first_row
-from duckraft.engine.sql.literals import selects_literals
-from duckraft.engine.sql.target import name_of_target
+from duckraft.engine.postgres.statement import Statement
+from duckraft.engine.postgres.value_checks import KnownTexts, Written
 from duckraft.engine.types import Column
 
 from .long_inserts import find_long_insert
@@ -43,15 +45,13 @@ from .shapes import Shape, shape_of
 from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.finding import find
-from .statements.statement import Statement
 from .values import decode
-from .written import KnownTexts, Written
 
 if TYPE_CHECKING:
     from duckraft.engine.catalog.model import Catalog
-    from duckraft.engine.dialects.translation import Translation
-    from duckraft.engine.running.cached_plans import CachedPlan
-    from duckraft.engine.sql.search_path import SearchPath
+    from duckraft.engine.dispatch.cached_plans import CachedPlan
+    from duckraft.engine.parser.search_path import SearchPath
+    from duckraft.engine.postgres.dialect.translation import Translation
 
 _CHANGES = frozenset(
     {

@@ -12,8 +12,8 @@ from itertools import chain, count
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
-from duckraft.engine.running.dml.events import TableTriggers
-from duckraft.engine.running.dml.round_robin import MOST_ROWS
+from duckraft.engine.executor.dml.events import TableTriggers
+from duckraft.engine.executor.dml.round_robin import MOST_ROWS
 
 from . import messages, writer
 from .inserted_rows import Destination, destination_of, rows_in

@@ -14,8 +14,8 @@ from typing import Any, TypeAlias
 from sqlglot import exp
 
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.names import folded
 from duckraft.engine.planner.parsing import parse
-from duckraft.engine.sql.names import folded
 
 
 @dataclass(frozen=True, slots=True)

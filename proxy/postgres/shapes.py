@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.dialects.additions.forms import NO_COLUMN
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.postgres.dialect.additions.forms import NO_COLUMN
+from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.types import Column
 
 from . import writer
 from .origins import origins, told_columns
-from .statements.statement import Statement
 from .values import RowEncoder, fields
 
 if TYPE_CHECKING:

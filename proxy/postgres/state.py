@@ -10,13 +10,13 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.dialects.additions import is_about_catalog, translated
 from duckraft.engine.errors import Error, Notice
-from duckraft.engine.pg_catalog.types import as_in_catalog
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.isolation import Isolation
-from duckraft.engine.sql.statement import Statement
-from duckraft.engine.sql.transaction import Release, RollbackTo, Savepoint, parse_transaction
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.isolation import Isolation
+from duckraft.engine.parser.statement import Statement
+from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
+from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
+from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters, quote_identifier
 
@@ -28,7 +28,7 @@ from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
-    from duckraft.engine.results.opening import WantsArrow
+    from duckraft.engine.gateway.results.query_start import WantsArrow
     from duckraft.engine.session import Session
     from duckraft.engine.transactions.transaction import Transaction
 
@@ -206,7 +206,7 @@ class ClientState:
             or self.session.context.gateway.groups is None
         ):
             return False
-        from duckraft.engine.running.distributed.routing import defines_over_groups  # Late: few have groups.
+        from duckraft.engine.cluster.distributed.routing import defines_over_groups  # Late: few have groups.
 
         with suppress(Error):  # Running it says what is wrong.
             return defines_over_groups(self.session.context, Statement(sql))

@@ -16,9 +16,9 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.gateway.services.databases import MAIN
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.services.databases import MAIN
-from duckraft.engine.services.sessions import Client
 
 from ..connection import Connection, ConnectionLost
 from ..log_ins import came_too_early

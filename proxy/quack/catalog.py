@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from duckraft.engine.errors import NotSupportedError, OperationalError
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.engine.types import quote_string
 

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.classify import StatementKind, begins_as_write, classify
-from duckraft.engine.sql.isolation import Isolation
-from duckraft.engine.sql.lexer import significant
-from duckraft.engine.sql.names import object_name
-from duckraft.engine.sql.split import several_statements
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.classify import StatementKind, begins_as_write, classify
+from duckraft.engine.parser.isolation import Isolation
+from duckraft.engine.parser.lexer import significant
+from duckraft.engine.parser.names import object_name
+from duckraft.engine.parser.split import several_statements
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.types import quote_identifier
 

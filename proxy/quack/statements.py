@@ -6,7 +6,7 @@
     ALTER TABLE t SET (shards = 8)        ALTER TABLE t SET PARTITIONED BY (k)
 
 Promises: no text changes its meaning to DuckDB, and any other stays as it is.
-Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.engine.sql.clauses`).
+Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.engine.parser.clauses`).
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ import re
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.lexer import Kind, matching_parenthesis, significant
-from duckraft.engine.sql.names import name_at
-from duckraft.engine.sql.words import Words
+from duckraft.engine.parser.lexer import Kind, matching_parenthesis, significant
+from duckraft.engine.parser.names import name_at
+from duckraft.engine.parser.words import Words
 from duckraft.engine.types import quote_identifier
 
 _OPTIONS = ("shards", "colocate_with", "reference")

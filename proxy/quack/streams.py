@@ -19,7 +19,7 @@ import pyarrow as pa
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.lexer import matching_parenthesis, significant
+from duckraft.engine.parser.lexer import matching_parenthesis, significant
 from duckraft.engine.storage.directory import file_error
 
 from . import wire

@@ -16,8 +16,8 @@ from dataclasses import replace
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.collations import collations_in
 from duckraft.engine.session import Session
-from duckraft.engine.sql.collations import collations_in
 from duckraft.engine.types import quote_identifier
 
 from . import wire

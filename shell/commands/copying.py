@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.files import kind_of_file
-from duckraft.engine.sql.lexer import Kind, Lexeme, significant
+from duckraft.engine.parser.files import kind_of_file
+from duckraft.engine.parser.lexer import Kind, Lexeme, significant
 from duckraft.engine.types import Column, quote_identifier, quote_string
 
 from ..destination import STANDARD_OUTPUT, Destination
@@ -193,7 +193,7 @@ def _insert_texts(
 def _insert_values(
     session: Session | RemoteSession, head: str, columns: Sequence[Column], file: LocalFile
 ) -> int:
-    from duckraft.engine.many_rows import run_many
+    from duckraft.engine.dbapi.executemany import run_many
 
     insert = f"{head}VALUES ({', '.join('?' * len(columns))})"
     return sum(run_many(session, insert, rows) for rows in file.rows(columns, _ROWS_AT_ONCE))

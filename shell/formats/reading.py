@@ -21,8 +21,8 @@ from .value_batch import ValueBatch
 from .values import json_encoder, text_encoder
 
 if TYPE_CHECKING:
-    from duckraft.engine.results.opening import WantsArrow
-    from duckraft.engine.results.result import Result
+    from duckraft.engine.gateway.results.query_start import WantsArrow
+    from duckraft.engine.gateway.results.result import Result
 
 VALUE_ROWS = 2048
 

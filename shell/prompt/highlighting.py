@@ -12,7 +12,7 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.lexers import Lexer
 
-from duckraft.engine.sql.lexer import Kind, Lexeme, scan
+from duckraft.engine.parser.lexer import Kind, Lexeme, scan
 
 from .known_names import Names
 from .vocabulary import COLOURED

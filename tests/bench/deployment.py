@@ -20,7 +20,7 @@ import click
 import duckdb
 
 from duckraft.engine.database import Database
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.ports import free_ports
 from tests.cluster.groups import places

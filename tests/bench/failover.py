@@ -23,7 +23,7 @@ from tests.cluster.processes import PATIENCE_S, Cluster, node
 from tests.cluster.processes import over_etcd as node_over_etcd
 from tests.cluster.trouble import Fault, mend, strike
 from tests.cluster.workloads import audits
-from tests.engine.coordination.etcd_members import EtcdMember, etcd_cluster
+from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 
 from .measure import percentile
 

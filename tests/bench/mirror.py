@@ -22,7 +22,7 @@ from duckraft.proxy.client import connect_remote
 from tests.cluster import mirror as support
 from tests.cluster.operations import operated
 from tests.cluster.processes import PATIENCE_S, alone, node
-from tests.engine.subscriber.publisher import Publisher
+from tests.engine.cdc.mirror.publisher import Publisher
 from tests.proxy.postgresql import running_server
 
 from .tpch import data as tpch_data

@@ -14,7 +14,7 @@ from duckraft.engine.session import Session
 from tests.bench.answers import difference, ordering
 from tests.bench.tpch import data
 from tests.bench.tpch.run import plain_answer, sharded_answer
-from tests.engine.running.distributed.both import opened
+from tests.engine.cluster.distributed.both import opened
 
 SCALE = 0.01
 _CLAUSE = re.compile(r"(SHARD BY HASH \(\w+\)|REFERENCE)\s*;")

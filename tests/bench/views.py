@@ -20,7 +20,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 from tests.cluster.processes import PATIENCE_S
-from tests.engine.running.incremental import model
+from tests.engine.executor.incremental_views import model
 
 from .mirror import cluster_of, where
 

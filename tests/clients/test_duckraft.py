@@ -11,7 +11,7 @@ from sqlalchemy.dialects import registry
 
 import duckraft
 from duckraft.engine import dbapi
-from duckraft.engine.sqlalchemy_dialect import DuckraftDialect
+from duckraft.engine.dbapi.sqlalchemy.dialect import DuckraftDialect
 from tests.clients.programs import Server
 
 registry.register("duckraft", DuckraftDialect.__module__, DuckraftDialect.__name__)

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.clients.programs import DATABASE, USER, Server, package
-from tests.engine.running.support import cancelling
+from tests.engine.executor.support import cancelling
 from tests.proxy.postgresql import private_server
 
 

@@ -13,7 +13,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.types import quote_string
 from duckraft.proxy.client import connect_remote
 from tests.clients.programs import program
-from tests.engine.subscriber.publisher import Publisher
+from tests.engine.cdc.mirror.publisher import Publisher
 
 from .processes import PATIENCE_S
 

@@ -24,12 +24,12 @@ import click
 import duckdb
 
 import duckraft
-from duckraft.engine.archive.timeline import moment, shown
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.storage.archive.timeline import moment, shown
 from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Parameters, Row, quote_string
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 from tests.isolation import bank
 from tests.isolation.clients import transaction
 

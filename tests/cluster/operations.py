@@ -6,8 +6,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
+from duckraft.engine import crashpoints
 from duckraft.engine.errors import Error
-from duckraft.engine.testing import crashpoints
 from duckraft.proxy.node.repeating import until
 
 from .processes import PATIENCE_S, Cluster, node

@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
-from duckraft.engine.coordination.groups import node_of_member
+from duckraft.engine.consensus.coordination.groups import node_of_member
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote

@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from duckraft.engine.types import Row
-from tests.engine.alerts.receiver import receiver
+from tests.engine.monitoring.alerts.receiver import receiver
 
 from .processes import PATIENCE_S, Cluster, Node
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.engine.coordination.etcd_members import etcd_cluster
+from tests.engine.consensus.coordination.etcd_members import etcd_cluster
 
 from .inserts import TABLE, Inserts
 from .processes import PATIENCE_S, Cluster, over_etcd

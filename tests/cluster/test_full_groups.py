@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.errors import Error
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from .disks import can_mount
 from .processes import Cluster

@@ -13,9 +13,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from duckraft.engine.coordination.groups import Group, node_of_member
+from duckraft.engine.consensus.coordination.groups import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.groups.guest import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from . import inserts
 from .inserts import Inserts, Told

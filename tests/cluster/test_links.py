@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from .links import CLIENT, Links
 from .ways import Fault

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import psycopg
 
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from . import ledger
 from .processes import PATIENCE_S, Cluster

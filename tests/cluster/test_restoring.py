@@ -16,7 +16,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Row
 from duckraft.shell.cluster.local import find_node
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 from tests.shell.support import environment
 
 from . import moments

@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import duckraft
-from tests.engine.backup.stream.following import brief, run, told
+from tests.engine.cdc.stream.following import brief, run, told
 
 from .moments import with_files
 from .operations import operated

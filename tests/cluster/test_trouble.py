@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from .groups import Groups, places
 from .processes import Cluster, Node

@@ -26,8 +26,8 @@ _IMPORTED = (
     "duckraft.proxy.control",
     "duckraft.proxy.postgres.connection",
     "duckraft.engine.admin.registry",
-    "duckraft.engine.pg_catalog.filling",
-    "duckraft.engine.system_tables.lists",
+    "duckraft.engine.postgres.pg_catalog.population",
+    "duckraft.engine.admin.system_tables.lists",
     "duckdb",
     "uvloop",
 )
@@ -121,9 +121,7 @@ def _become_node(arguments, log, environment, is_detached):
     os.close(output)
     os.environ.clear()
     os.environ.update(environment)
-    importlib.reload(
-        sys.modules["duckraft.engine.testing.crashpoints"]
-    )  # It reads the environment as it loads.
+    importlib.reload(sys.modules["duckraft.engine.crashpoints"])  # It reads the environment as it loads.
     sys.argv[1:] = arguments
     sys.orig_argv = [sys.executable, "-m", "duckraft.shell", *arguments]  # What RESTART runs.
 

@@ -13,18 +13,18 @@ from dataclasses import replace
 from enum import StrEnum
 
 from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.cluster.distributed.remote import RoundRobin
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.distributed.remote import RoundRobin
-from duckraft.engine.running.dml import round_robin
+from duckraft.engine.executor.dml import round_robin
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.lines.connection import LinesConnection
+from tests.engine.executor.support import until
 from tests.engine.gateway.support import contents, tables_on_shards
-from tests.engine.running.support import until
 from tests.proxy.serving import serving
 
 from .groups import linked_groups, with_groups

@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 
+from duckraft.engine.cluster.distributed.ddl import placement
 from duckraft.engine.database import Database
-from duckraft.engine.running.context import Context
-from duckraft.engine.running.distributed.definitions import placement
-from duckraft.engine.services.access_control import EMBEDDED
-from duckraft.engine.services.groups import GroupState
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.sql.clauses import CreateTable
+from duckraft.engine.executor.context import Context
+from duckraft.engine.gateway.services.access_control import EMBEDDED
+from duckraft.engine.gateway.services.groups import GroupState
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.clauses import CreateTable
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.groups.settling import Settling
 from duckraft.proxy.node.links.links import Links

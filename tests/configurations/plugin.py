@@ -16,8 +16,8 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from duckraft.engine.cluster.distributed.ddl import tables
 from duckraft.engine.database import Database
-from duckraft.engine.running.distributed.definitions import tables
 from duckraft.engine.session import Session
 
 from .deployment import Configuration, Deployment, Fill

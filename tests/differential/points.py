@@ -22,7 +22,7 @@ import click
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.dml.point import execution
+from duckraft.engine.executor.dml.point import execution
 
 _INTEGERS = (
     [0, 1, 7, -3, 100, "12"],

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from duckraft.engine.running.dml import events
+from duckraft.engine.executor.dml import events
 
 from .stepping.comparing import THEMES, Pair, hunt, shrink
 from .stepping.references import Step

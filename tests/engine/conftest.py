@@ -1,4 +1,4 @@
-"""An object store that speaks S3."""
+"""These fixtures are an S3 store, a node that is not the primary, and a session on that node."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.archive.seaweed import Seaweed, seaweed
+from duckraft.engine.session import Session
+from tests.engine.storage.archive.seaweed import Seaweed, seaweed
+from tests.engine.two_nodes import Node, two_nodes
 
 
 @pytest.fixture(scope="session")
@@ -14,3 +16,17 @@ def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Seaweed]:
     """One for all tests of a process, as it takes long to start. Each takes a prefix of its own."""
     with seaweed(tmp_path_factory.mktemp("seaweed")) as store:
         yield store
+
+
+@pytest.fixture
+def node() -> Iterator[Node]:
+    """Its primary has a table `t` of three rows."""
+    with two_nodes() as node:
+        yield node
+
+
+@pytest.fixture
+def replica(node: Node) -> Iterator[Session]:
+    """A session on the node."""
+    with node.database.session() as session:
+        yield session

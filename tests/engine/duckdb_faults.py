@@ -25,10 +25,10 @@ from unittest.mock import patch
 
 import _duckdb
 
+from duckraft.engine.commands.ddl import recovery
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.instance import open_instance
-from duckraft.engine.running.defining import recovery
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.duck_errors import translated
 from tests.engine.replication.in_process import Members, others

@@ -6,8 +6,8 @@ import duckdb
 import pytest
 
 from duckraft.engine.errors import Error
+from duckraft.engine.parser.nesting import MAX_PARENTHESES
 from duckraft.engine.session import Session
-from duckraft.engine.sql.nesting import MAX_PARENTHESES
 
 TABLES = (
     "CREATE TABLE t (a INTEGER PRIMARY KEY, b VARCHAR)",

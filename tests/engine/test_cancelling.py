@@ -13,8 +13,8 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.session import Session
+from tests.engine.executor.support import cancelling
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.support import cancelling
 
 _ENDLESS = "SELECT count(*) FROM range(1000000000) a, range(1000000) b WHERE a.range = -b.range - 1"
 _ROWS = 20_000

@@ -12,7 +12,7 @@ import pytest
 
 import duckraft
 from duckraft.engine import dbapi
-from tests.engine.running.support import cancelling
+from tests.engine.executor.support import cancelling
 
 
 @pytest.fixture
@@ -377,7 +377,7 @@ class DeadlineError(Exception):
 
 
 @pytest.mark.parametrize(
-    "where", ["duckraft.engine.running.dispatch.run", "duckraft.engine.storage.duck.guarded"]
+    "where", ["duckraft.engine.dispatch.pipeline.run", "duckraft.engine.storage.duck.guarded"]
 )
 def test_an_internal_exception_is_an_internal_error(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
     raised: list[Exception] = [DeadlineError(), IndexError("out of range")]

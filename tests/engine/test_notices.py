@@ -9,12 +9,12 @@ import pytest
 
 from duckraft.engine import dbapi
 from duckraft.engine.database import Database
+from duckraft.engine.dispatch import pipeline
 from duckraft.engine.errors import Error, Notice
-from duckraft.engine.results.result import Result
-from duckraft.engine.running import dispatch
-from duckraft.engine.running.context import Context
+from duckraft.engine.executor.context import Context
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.sql.statement import Statement
 from duckraft.engine.types import Parameters
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
@@ -30,7 +30,7 @@ TELLING = Notice("it is late", "01000", hint="Go home.", severity="WARNING")
 @pytest.fixture(autouse=True)
 def _notices(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever has `tell` in its text has something to tell, once, wherever it runs."""
-    run = dispatch.run
+    run = pipeline.run
 
     def telling(context: Context, statement: Statement, parameters: Parameters) -> Result:
         if "tell" in statement.written and not (
@@ -39,7 +39,7 @@ def _notices(monkeypatch: pytest.MonkeyPatch) -> None:
             context.notices.append(TELLING)
         return run(context, statement, parameters)
 
-    monkeypatch.setattr(dispatch, "run", telling)
+    monkeypatch.setattr(pipeline, "run", telling)
 
 
 @pytest.fixture

@@ -8,12 +8,12 @@ from pathlib import Path
 import duckdb
 import pytest
 
+from duckraft.engine.admin.measurements import checksums
+from duckraft.engine.commands.ddl import tables
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.measuring import checksums
-from duckraft.engine.running.defining import tables
+from duckraft.engine.gateway.shards.names import table_on
 from duckraft.engine.session import Session
-from duckraft.engine.shards.names import table_on
 
 pytestmark = pytest.mark.slow
 

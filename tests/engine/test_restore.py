@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.archive.changes import Changes, Commit
-from duckraft.engine.archive.timeline import moment
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.outlines import (
     add_outline,
@@ -17,12 +15,14 @@ from duckraft.engine.backup.outlines import (
     group_location,
     outlines_from,
 )
-from duckraft.engine.coordination.outline import GroupOutline, Outline
+from duckraft.engine.cluster.distributed.connections.step_requests import DECISIONS
+from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
-from duckraft.engine.groups.names import name_for
 from duckraft.engine.restore import list_backups, restore
-from duckraft.engine.running.distributed.connections.step_requests import DECISIONS
+from duckraft.engine.storage.archive.changes import Changes, Commit
+from duckraft.engine.storage.archive.timeline import moment
 from duckraft.engine.storage.log_clock import now_us
+from duckraft.engine.transactions.distributed.names import name_for
 
 GROUPS = (GroupOutline("East", "e", 3), GroupOutline("west", "w", 3), GroupOutline("unused", "u", 1))
 

@@ -11,8 +11,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InterfaceError
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
+from tests.engine.executor.support import cancelling
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.support import cancelling
 
 pytestmark = pytest.mark.sql
 

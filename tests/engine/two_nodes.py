@@ -15,15 +15,15 @@ from typing import Any, cast
 
 import pyarrow as pa
 
-from duckraft.engine.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InterfaceError, Notice, OperationalError
-from duckraft.engine.results.opening import WantsArrow
-from duckraft.engine.results.result import Result
-from duckraft.engine.services.cluster import Cluster, PrimarySession
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.results.query_start import WantsArrow
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.services.cluster import Cluster, PrimarySession
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.session import Session
-from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.types import Parameters, quote_identifier, quote_string
 

@@ -14,12 +14,12 @@ from typing import Protocol
 
 import duckdb
 
+from duckraft.engine.cluster.distributed.transactions.deadlocks import end_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.distributed.transactions.deadlocks import end_deadlocks
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row
-from tests.engine.running.distributed.in_process import InProcess
+from tests.engine.cluster.distributed.in_process import InProcess
 
 from .history import Level
 

@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from duckraft.engine.errors import Error
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.transactions.locks import LockInfo
 
 from .history import Level

@@ -15,7 +15,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.transactions.locks import LockInfo, Mode
 from duckraft.engine.types import Column
 from tests.golden import check_file, read_cases

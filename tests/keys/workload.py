@@ -17,10 +17,10 @@ from collections import Counter
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.compaction import policy, service
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.transactions import key_map, transactions
+from duckraft.engine.transactions.compaction import policy, service
 
 from .statements import MOST_ROWS, PERMANENT, TABLES, Generator, identity, maintenance
 

@@ -9,8 +9,8 @@ from itertools import groupby
 from duckraft.engine.access.rights import Right
 from duckraft.engine.admin.commands import show
 from duckraft.engine.admin.registry import COMMANDS
-from duckraft.engine.system_tables.everywhere import OF_A_NODE
-from duckraft.engine.system_tables.table import Shown, SystemTable
+from duckraft.engine.admin.system_tables.cluster_wide import OF_A_NODE
+from duckraft.engine.admin.system_tables.table import Shown, SystemTable
 
 _COMMANDS = """\
 # Admin commands

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from duckraft.engine.measuring.metrics import DATABASE_METRICS
+from duckraft.engine.admin.measurements.metrics import DATABASE_METRICS
 from duckraft.engine.monitoring.metric import Metric
 from duckraft.engine.monitoring.statement_metrics import STATEMENT_METRICS
 from duckraft.engine.monitoring.system_metrics import SYSTEM_METRICS

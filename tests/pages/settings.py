@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from duckraft.engine.catalog.archiving import ArchiveSettings
-from duckraft.engine.coordination.cluster_settings import SETTINGS as OF_CLUSTERS
+from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS as OF_CLUSTERS
 from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
 from duckraft.engine.gateway.own_settings import OWN
 from duckraft.shell.cluster.settings import GROUPS

@@ -15,7 +15,7 @@ from duckraft.engine.errors import DataError, Error
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.server import Address, Server
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 from tests.proxy.serving import serving
 
 

@@ -16,7 +16,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.control import Control
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.proxy.serving import Serving, serving
 
 pytestmark = pytest.mark.slow

@@ -24,7 +24,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.server import SUPERUSER_PLACES
 from duckraft.proxy.tls import server_context
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
 from tests.proxy.serving import ANY_PORT, Serving, serving

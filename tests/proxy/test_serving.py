@@ -5,9 +5,9 @@ from __future__ import annotations
 import signal
 from pathlib import Path
 
-from duckraft.engine.alerts.builtin import BUILT_IN
-from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.database import Database
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
+from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.proxy.server import Server
 from duckraft.proxy.serving import ClientOptions, serve_clients
 from tests.proxy.certificates import make_certificate

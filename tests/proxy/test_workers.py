@@ -12,9 +12,8 @@ from functools import partial
 import pytest
 
 from duckraft.proxy.workers import CROWD, CROWD_SWITCH_S, Workers
-
-from ..engine.coordination.patience import until
-from ..engine.test_threads import refuse_thread
+from tests.engine.consensus.coordination.patience import until
+from tests.engine.test_threads import refuse_thread
 
 
 def _await_idle(workers: Workers) -> None:

@@ -31,13 +31,13 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_PREPARED,
     FORMAT_WITH_TASKS,
 )
+from duckraft.engine.cluster.distributed.transactions.two_phase_commit import settle_group
 from duckraft.engine.database import Database
-from duckraft.engine.running.distributed.connections.sessions import sessions_of
-from duckraft.engine.running.distributed.transactions.two_phase_commit import settle_group
+from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
+from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.distributed.in_process import InProcess
 
 
 def unpack(name: str, folder: Path) -> None:

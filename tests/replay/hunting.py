@@ -15,9 +15,9 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+from duckraft.engine.admin.measurements.checksums import Checksums, Moment
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError
-from duckraft.engine.measuring.checksums import Checksums, Moment
 from duckraft.engine.session import Session
 from tests.differential.generator.changes import ChangeMaker
 from tests.differential.generator.schema import BEFORE, make_schema

@@ -7,9 +7,9 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest.mock import patch
 
+from duckraft.engine.executor.privileges.object_checks import Judge
 from duckraft.engine.gateway.connections import session_connections
 from duckraft.engine.gateway.fixed_names import KnownNames
-from duckraft.engine.running.permitting.judging import Judge
 
 MENDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
     "names": ((KnownNames, "qualifier", lambda *_: ""),),

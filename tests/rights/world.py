@@ -15,7 +15,7 @@ from pathlib import Path
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection

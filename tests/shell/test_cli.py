@@ -200,11 +200,11 @@ def test_a_small_query_loads_only_what_it_needs() -> None:
     parts = (
         "admin",
         "backup",
-        "coordination.store",
+        "consensus.coordination.store",
         "dbapi",
-        "dialects",
+        "postgres",
         "planner.plan",
-        "raft",
+        "consensus.raft",
         "replication",
     )
     unneeded += [f"duckraft.engine.{name}" for name in parts]

@@ -20,7 +20,7 @@ from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.prompt.loop import greeting
 from duckraft.shell.settings import Settings
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.proxy.serving import Serving, serving
 from tests.shell.support import command_line, environment, run_process
 

@@ -8,9 +8,9 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
-from duckraft.engine.archive.timeline import Segment
+from duckraft.engine.consensus.raft.messages import Entry, EntryKind
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.raft.messages import Entry, EntryKind
+from duckraft.engine.storage.archive.timeline import Segment
 from duckraft.engine.storage.log_clock import LogClock
 
 _BEGINS_US = 1_800_000_000_000_000

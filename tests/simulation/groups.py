@@ -1,4 +1,5 @@
-"""Commits and reads over groups of nodes: the engine's own rules (`engine/groups`), against groups that are models.
+"""Commits and reads over groups of nodes: the engine's own rules (`engine/transactions/distributed`), against groups
+that are models.
 
 A group does what it is asked in one step, may make the asker wait, and its primary may be lost: then open transactions
 and holds are gone, and what is committed or prepared is not. One that is cut off goes on for those who are with it.
@@ -28,10 +29,9 @@ from itertools import pairwise
 from typing import Any
 
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
-from duckraft.engine.groups.commits import commit, end_prepared, prepare, settle
-from duckraft.engine.groups.cuts import cut
-from duckraft.engine.groups.names import others_of, public_name
-from duckraft.engine.groups.steps import (
+from duckraft.engine.transactions.distributed.consistent_snapshot import cut
+from duckraft.engine.transactions.distributed.names import others_of, public_name
+from duckraft.engine.transactions.distributed.steps import (
     HOME,
     Commit,
     End,
@@ -45,6 +45,7 @@ from duckraft.engine.groups.steps import (
     Steps,
     Vote,
 )
+from duckraft.engine.transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
 
 from .events import Events, Violation
 

@@ -18,14 +18,14 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from unittest.mock import patch
 
-from duckraft.engine.compaction import steps
-from duckraft.engine.compaction.policy import EAGER
-from duckraft.engine.compaction.rounds import Round, ShardHistory
-from duckraft.engine.compaction.service import Compactor
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import key_map
+from duckraft.engine.transactions.compaction import steps
+from duckraft.engine.transactions.compaction.policy import EAGER
+from duckraft.engine.transactions.compaction.rounds import Round, ShardHistory
+from duckraft.engine.transactions.compaction.service import Compactor
 
 from .events import Violation
 

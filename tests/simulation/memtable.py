@@ -23,10 +23,10 @@ from unittest.mock import patch
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.executor.dml.point.tables import describe
 from duckraft.engine.gateway.connections import memtable_overlay
 from duckraft.engine.gateway.connections.memtable_overlay import MemtableOverlay
-from duckraft.engine.running.dml.point.tables import describe
-from duckraft.engine.shards.looking import look
+from duckraft.engine.gateway.shards.snapshot_start import look
 from duckraft.engine.storage import duck, operations, shard
 from duckraft.engine.storage.row_writes import RowFilter
 from duckraft.engine.transactions.row_cache import RowCache

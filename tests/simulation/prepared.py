@@ -27,11 +27,11 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from duckraft.engine import crashpoints
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.operations import Operation, of_commit
-from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import prepared, recovery, writer
 from duckraft.engine.transactions.pinned_parts import PinnedParts
 from duckraft.engine.transactions.prepared import Head, ending_rows

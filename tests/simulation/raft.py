@@ -13,12 +13,12 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from duckraft.engine.consensus.raft.core import Raft
+from duckraft.engine.consensus.raft.leader import Leader
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
+from duckraft.engine.consensus.raft.messages import Append, Message, Snapshot
+from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import InternalError, LogDamagedError
-from duckraft.engine.raft.core import Raft
-from duckraft.engine.raft.leader import Leader
-from duckraft.engine.raft.membership import Change, ChangeKind, Membership
-from duckraft.engine.raft.messages import Append, Message, Snapshot
-from duckraft.engine.raft.state import Settings
 
 from .cluster import Cluster, Rates
 from .events import Violation

@@ -13,21 +13,14 @@ from enum import Enum, auto
 from typing import Any
 from unittest import mock
 
-from duckraft.engine.raft.candidate import Candidate
-from duckraft.engine.raft.core import Raft, Ready
-from duckraft.engine.raft.follower import Follower
-from duckraft.engine.raft.leader import Leader
-from duckraft.engine.raft.log import Log
-from duckraft.engine.raft.membership import Change, Memberships
-from duckraft.engine.raft.messages import (
-    Append,
-    AppendReply,
-    Entry,
-    HardState,
-    Message,
-    VoteReply,
-)
-from duckraft.engine.raft.state import Next, ReadState
+from duckraft.engine.consensus.raft.candidate import Candidate
+from duckraft.engine.consensus.raft.core import Raft, Ready
+from duckraft.engine.consensus.raft.follower import Follower
+from duckraft.engine.consensus.raft.leader import Leader
+from duckraft.engine.consensus.raft.log import Log
+from duckraft.engine.consensus.raft.membership import Change, Memberships
+from duckraft.engine.consensus.raft.messages import Append, AppendReply, Entry, HardState, Message, VoteReply
+from duckraft.engine.consensus.raft.state import Next, ReadState
 
 
 class Bug(Enum):

@@ -1,6 +1,6 @@
 """The disk of a simulated Raft server: loses what was not synced when its host crashes, or only the end of it.
 
-Leaves to others: the files of the real one (`engine/raft/disk_log.py`), which has tests of its own.
+Leaves to others: the files of the real one (`engine/consensus/raft/disk_log.py`), which has tests of its own.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from duckraft.engine.raft.membership import Membership, decode_membership
-from duckraft.engine.raft.messages import Entry, EntryKind, HardState, Persisted, Snapshot
+from duckraft.engine.consensus.raft.membership import Membership, decode_membership
+from duckraft.engine.consensus.raft.messages import Entry, EntryKind, HardState, Persisted, Snapshot
 
 Write = HardState | Snapshot | Entry
 

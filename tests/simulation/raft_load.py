@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine.raft.messages import Append
+from duckraft.engine.consensus.raft.messages import Append
 
 from .events import Violation
 from .raft_bugs import Bug

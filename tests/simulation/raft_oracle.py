@@ -19,8 +19,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from zlib import crc32
 
-from duckraft.engine.raft.core import Raft
-from duckraft.engine.raft.messages import Entry, EntryKind, Snapshot, VoteReply
+from duckraft.engine.consensus.raft.core import Raft
+from duckraft.engine.consensus.raft.messages import Entry, EntryKind, Snapshot, VoteReply
 
 from .events import Violation
 from .raft_disk import Disk

@@ -10,9 +10,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine.raft.core import Raft, Ready
-from duckraft.engine.raft.messages import Entry, EntryKind, Message, Snapshot, VoteReply
-from duckraft.engine.raft.state import ReadState, Refused
+from duckraft.engine.consensus.raft.core import Raft, Ready
+from duckraft.engine.consensus.raft.messages import Entry, EntryKind, Message, Snapshot, VoteReply
+from duckraft.engine.consensus.raft.state import ReadState, Refused
 
 from .cluster import Cluster, Host
 from .raft_bugs import Bug

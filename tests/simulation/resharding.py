@@ -1,4 +1,5 @@
-"""Rows that move while they are in use: the engine's own rules (`engine/resharding`), against sites that are models.
+"""Rows that move while they are in use: the engine's own rules (`engine/cluster/resharding/protocol`), against sites
+that are models.
 
 One task after the other takes the tables from the home or from groups to the home or to groups, by the same key or
 another; some are paused, cancelled or reversed. Meanwhile clients change and read rows, and primaries are lost.
@@ -20,8 +21,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from duckraft.engine.groups.steps import HOME
-from duckraft.engine.resharding.steps import Move
+from duckraft.engine.cluster.resharding.protocol.steps import Move
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from .events import Violation
 from .resharding_clients import Client, Habits, Node

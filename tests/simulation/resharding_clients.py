@@ -11,8 +11,8 @@ import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from duckraft.engine.groups.steps import HOME
-from duckraft.engine.resharding.rules import KEYS_AT_ONCE
+from duckraft.engine.cluster.resharding.protocol.rules import KEYS_AT_ONCE
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from .resharding_faults import Bug
 from .resharding_sites import KEYS, Layout, Lock, Row, Site

@@ -14,10 +14,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.groups.steps import HOME
-from duckraft.engine.resharding import rules
-from duckraft.engine.resharding.steps import (
+from duckraft.engine.cluster.resharding.protocol import rules
+from duckraft.engine.cluster.resharding.protocol.steps import (
     Ask,
     BackOff,
     Claim,
@@ -32,6 +30,8 @@ from duckraft.engine.resharding.steps import (
     Unfence,
     Write,
 )
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from .resharding_faults import Bug
 from .resharding_sites import Route, Row, bucket_of

@@ -11,9 +11,9 @@ from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from duckraft.engine.cluster.resharding.protocol.steps import Move, Scope, Written
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.groups.steps import HOME
-from duckraft.engine.resharding.steps import Move, Scope, Written
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from .events import Violation
 from .resharding_faults import Bug

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TypeVar
 
-from duckraft.engine.groups.steps import HOME
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from .events import Events, Violation
 from .resharding_faults import Bug

@@ -15,11 +15,11 @@ from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from duckraft.engine.cluster.distributed.connections.step_requests import carry_out
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.groups import commits
-from duckraft.engine.groups.steps import HOME, Ask, Commit, End, Note, Prepare, Refuse
-from duckraft.engine.running.distributed.connections.step_requests import carry_out
 from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.transactions.distributed import two_phase_commit
+from duckraft.engine.transactions.distributed.steps import HOME, Ask, Commit, End, Note, Prepare, Refuse
 
 from .events import Violation
 
@@ -97,7 +97,7 @@ class Simulation:
             (HOME, *GROUPS), self._random.randint(1, 3)
         )
         self._ask(node, transaction, Reserve())
-        steps = commits.commit(transaction, changed)
+        steps = two_phase_commit.commit(transaction, changed)
         try:
             wanted = next(steps)
             while True:
@@ -153,7 +153,7 @@ class Simulation:
 
         prepared = next((one for one in asked if isinstance(one, Prepare)), None)
         if prepared is not None and not any(isinstance(one, End) for one in asked):
-            carry_out(commits.settle(group, prepared.name), answer)
+            carry_out(two_phase_commit.settle(group, prepared.name), answer)
             self.counts["settled"] += 1
         return any(isinstance(one, Commit) or (isinstance(one, End) and one.commits) for one in asked)
 

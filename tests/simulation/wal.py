@@ -25,12 +25,12 @@ from random import Random
 from typing import Any
 from unittest.mock import patch
 
+from duckraft.engine import crashpoints
 from duckraft.engine.catalog.model import REFERENCE_SHARD
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck, shard
 from duckraft.engine.storage import log as shard_log
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
-from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import commit
 from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
 from duckraft.engine.transactions.transaction import Transaction

@@ -1,6 +1,6 @@
 """Users, roles and rights: their grammar, meaning and right, for help and the reference.
 
-Leaves to others: reading and doing them (`access/statements.py`, `running/defining/roles.py`).
+Leaves to others: reading and doing them (`access/statements.py`, `commands/ddl/roles.py`).
 """
 
 from __future__ import annotations

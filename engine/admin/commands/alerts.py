@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from ...access.rights import Right
 from ...access.roles import PUBLIC
 from ...errors import Error, ProgrammingError
-from ...results.result import Result
-from ...services.access_control import EMBEDDED
-from ...sql.durations import milliseconds
+from ...gateway.results.result import Result
+from ...gateway.services.access_control import EMBEDDED
+from ...parser.durations import milliseconds
 from ...types import Column
 from ..alerting import Alerting
 from ..command import Call, Command, rows_result

@@ -1,6 +1,6 @@
 """Commands about the archive: its settings, base backups, finding a commit, and bringing a table back.
 
-Leaves to others: doing them (`services/backups.py`), that they come to the primary (`running/forwarding`).
+Leaves to others: doing them (`gateway/services/backups.py`), that they come to the primary (`cluster/forwarding`).
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from functools import partial
 from ...access.rights import Right
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.archive_settings import OF_ARCHIVE, ArchiveSetting
-from ...results.result import Result
-from ...services.backups import Backups
-from ...sql.lexer import significant
-from ...sql.moments import moment_us
+from ...gateway.results.result import Result
+from ...gateway.services.backups import Backups
+from ...parser.lexer import significant
+from ...parser.timestamps import moment_us
 from ...storage import duck
-from ...system_tables.backups import BACKUPS
 from ...types import Column
 from ..command import Call, Command, rows_result
+from ..system_tables.backups import BACKUPS
 
 _GROUP = "Backups"
 _NO_ARCHIVE = "55000"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ...access.rights import Right
 from ...errors import ProgrammingError
-from ...results.result import Result
-from ...sql.words import Words
+from ...gateway.results.result import Result
+from ...parser.words import Words
 from ...types import Column
 from ..command import Call, Command, rows_result
 from ..coordination import Coordination

@@ -1,12 +1,12 @@
 """Further databases of a server: their grammar, meaning and right, for help and the reference.
 
-Leaves to others: reading and doing them (`sql/databases.py`, `running/databases.py`).
+Leaves to others: reading and doing them (`parser/databases.py`, `commands/databases.py`).
 """
 
 from __future__ import annotations
 
 from ...access.rights import Right
-from ...sql.databases import CREATE_USAGE, DROP_USAGE
+from ...parser.databases import CREATE_USAGE, DROP_USAGE
 from ..command import Command
 
 _GROUP = "Server"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...access.rights import Right
-from ...results.result import Result
+from ...gateway.results.result import Result
 from ..command import Call, Command
 
 

@@ -1,6 +1,6 @@
 """Statements that give rows another place: their grammar, meaning and right, for help and the reference.
 
-Leaves to others: reading and doing them (`sql/resharding.py`, `running/resharding`).
+Leaves to others: reading and doing them (`parser/resharding.py`, `cluster/resharding`).
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ...access.rights import Right
 from ...errors import NotSupportedError
-from ...results.result import Result
-from ...services.server import ServerControl
+from ...gateway.results.result import Result
+from ...gateway.services.server import ServerControl
 from ..command import Call, Command
 
 _GROUP = "Server"

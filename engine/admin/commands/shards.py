@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...errors import Error
-from ...results.result import Result
+from ...gateway.results.result import Result
 from ...types import Column
 from ..command import Call, Command, rows_result
 from ..sharding import Placement, Sharding

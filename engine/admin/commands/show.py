@@ -1,15 +1,15 @@
 """`SHOW x [WHERE …] [ORDER BY …] [LIMIT …]`: a query on a system table, for each system table and some by-names.
 
-Leaves to others: running them (`running/local.py`).
+Leaves to others: running them (`commands/utility.py`).
 """
 
 from __future__ import annotations
 
 from ...access.rights import Right
-from ...sql.classify import BY_NAMES
-from ...system_tables.lists import LISTS, OF_THIS_NODE
-from ...system_tables.shards import OF_SHARDS
+from ...parser.classify import BY_NAMES
 from ..command import Command
+from ..system_tables.lists import LISTS, OF_THIS_NODE
+from ..system_tables.shards import OF_SHARDS
 
 GROUP = "Inspection"
 

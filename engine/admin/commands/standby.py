@@ -1,16 +1,16 @@
 """PROMOTE: a standby takes the place of its source.
 
-Leaves to others: doing it (`services/standby.py`), that it comes to the primary (`running/forwarding`).
+Leaves to others: doing it (`gateway/services/standby.py`), that it comes to the primary (`cluster/forwarding`).
 """
 
 from __future__ import annotations
 
 from ...catalog.standby import no_standby
 from ...errors import ProgrammingError
-from ...results.result import Result
-from ...system_tables.standby import as_of
+from ...gateway.results.result import Result
 from ...types import Column
 from ..command import Call, Command, rows_result
+from ..system_tables.standby import as_of
 
 _COLUMNS = (Column("position", "BIGINT"), Column("as_of", "TIMESTAMP WITH TIME ZONE"))
 

@@ -1,7 +1,7 @@
 """CREATE, ALTER and DROP SUBSCRIPTION, in PostgreSQL's syntax.
 
 They are for superusers: a connection string can reach any host, and name files and credentials of the server.
-Leaves to others: doing it (`services/subscriptions.py`), that it comes to the primary (`running/forwarding`).
+Leaves to others: doing it (`gateway/services/subscriptions.py`), that it comes to the primary (`cluster/forwarding`).
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ...errors import Notice, NotSupportedError, ProgrammingError
-from ...results.result import Result
-from ...services.subscriptions import NewSubscription, SubscriptionControl
-from ...sql.words import Words
+from ...gateway.results.result import Result
+from ...gateway.services.subscriptions import NewSubscription, SubscriptionControl
+from ...parser.words import Words
 from ..command import Call, Command
 
 _GROUP = "Subscriptions"

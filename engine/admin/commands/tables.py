@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import closing
 
 from ...catalog.model import LOCAL_NODE, Table
-from ...constraints.verification import unmapped_rows, verifications
 from ...errors import ProgrammingError
-from ...results.result import Result
-from ...services.sessions import Client
-from ...shards.binding import view_name
-from ...shards.names import user_table
+from ...gateway.constraints.verification import unmapped_rows, verifications
+from ...gateway.results.result import Result
+from ...gateway.services.sessions import Client
+from ...gateway.shards.binding import view_name
+from ...gateway.shards.names import user_table
 from ...types import Column, Row
 from ..command import Call, Command, rows_result
 

@@ -1,8 +1,9 @@
 """The changes of a source become the standby's own commits and catalogs: its logs and replicas need nothing new.
 
-Each commit renews the place in the reference shard (`shards/followed.py`), each catalog has its own; the standby is at
-the later of the two. A catalog with a pending change is held until the commit that makes it has come, and both are
-then made as any change of several shards is. Until then the place from which to read anew stays before that catalog.
+Each commit renews the place in the reference shard (`gateway/shards/standby_position.py`), each catalog has its own;
+the standby is at the later of the two. A catalog with a pending change is held until the commit that makes it has come,
+and both are then made as any change of several shards is. Until then the place from which to read anew stays before
+that catalog.
 
 Promises: whenever it is stopped, by a crash or a failover too, the next `Applier` goes on without doing anything twice
 or leaving anything out. Readers see whole transactions, and none without those before it.
@@ -17,21 +18,21 @@ from contextlib import AbstractContextManager
 from dataclasses import astuple, replace
 from itertools import groupby
 
-from ...archive.changes import CatalogChange, Change, Commit
+from ... import crashpoints
 from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange, TableState
 from ...catalog.standby import Place, Source
 from ...catalog.store import decode, encode
+from ...commands.ddl.objects import finish_logs
+from ...commands.ddl.shard_changes import settled_in_standby
+from ...commands.ddl.tables import replacement
 from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedError, SerializationError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import is_on, last_change
+from ...gateway.shards.standby_position import begin_following, followed, note_followed
 from ...replication.following import follow
-from ...running.defining.objects import finish_logs
-from ...running.defining.shard_changes import settled_in_standby
-from ...running.defining.tables import replacement
-from ...shards.definitions import is_on, last_change
-from ...shards.followed import begin_following, followed, note_followed
+from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, joined
-from ...testing import crashpoints
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import STANDBY, rows_of

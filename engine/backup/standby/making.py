@@ -10,14 +10,14 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from ...archive.changes import CatalogChange, Changes
-from ...archive.objects import Objects
-from ...archive.timeline import BaseBackup, Timeline
 from ...catalog.model import Catalog
 from ...catalog.standby import Place, Source
-from ...coordination.outline import OUTLINE_NAME, Outline
+from ...consensus.coordination.outline import OUTLINE_NAME, Outline
 from ...errors import OperationalError
 from ...storage import interruption
+from ...storage.archive.changes import CatalogChange, Changes
+from ...storage.archive.objects import Objects
+from ...storage.archive.timeline import BaseBackup, Timeline
 from ...storage.directory import replace_file
 from ..clusters import Restoration
 from ..outlines import outlines_from

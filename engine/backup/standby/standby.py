@@ -19,20 +19,20 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from ...archive.changes import Change, Changes
-from ...archive.objects import Objects
-from ...archive.timeline import Timeline, timelines
+from ... import crashpoints
 from ...catalog.standby import Place, Source, no_standby
 from ...catalog.subscriptions import of_copy
+from ...commands.ddl.recovery import settle_definitions, settle_tables
+from ...commands.ddl.transactional.rollback import CatalogUndo
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import stays_here
 from ...gateway.gateway import Gateway
+from ...gateway.services.standby import StandbyStatus
 from ...lazy import dataclass
-from ...running.defining.recovery import settle_definitions, settle_tables
-from ...running.defining.transactional.undoing import CatalogUndo
-from ...services.standby import StandbyStatus
 from ...storage import interruption
-from ...testing import crashpoints
+from ...storage.archive.changes import Change, Changes
+from ...storage.archive.objects import Objects
+from ...storage.archive.timeline import Timeline, timelines
 from ...threads import start_thread
 from .applying import Applier, place_of, settle
 

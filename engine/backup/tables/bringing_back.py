@@ -17,25 +17,25 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from ...access.roles import RELATION
-from ...archive.timeline import Timeline
 from ...catalog.model import KeyKind, Table
-from ...coordination.outline import GroupOutline, group_in
+from ...commands.ddl.constraint_names import some_names
+from ...commands.ddl.definitions import changing_definitions
+from ...commands.ddl.local_keys import with_name
+from ...consensus.coordination.outline import GroupOutline, group_in
 from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
+from ...executor.context import Context
+from ...executor.remote.group_sessions import sessions_of
 from ...gateway.gateway import Gateway
-from ...results.result import Result
-from ...running.context import Context
-from ...running.defining.constraint_names import some_names
-from ...running.defining.definitions import changing_definitions
-from ...running.defining.local_keys import with_name
-from ...running.distributed.connections.sessions import sessions_of
-from ...services.backups import RestoredTable
-from ...services.sessions import Client
-from ...shards.declarations import declared_constraints
-from ...shards.definitions import constraints_of
-from ...sql.lexer import significant
-from ...sql.moments import datetime_of
-from ...sql.statement import Statement
+from ...gateway.results.result import Result
+from ...gateway.services.backups import RestoredTable
+from ...gateway.services.sessions import Client
+from ...gateway.shards.declarations import declared_constraints
+from ...gateway.shards.definitions import constraints_of
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...parser.timestamps import datetime_of
 from ...storage import duck, interruption
+from ...storage.archive.timeline import Timeline
 from ...types import Parameters, quote_identifier
 from ..clusters import ClusterArchive
 from ..companions import Companions

@@ -12,12 +12,12 @@ from pathlib import Path
 
 from ...access.rights import TableRight
 from ...access.roles import PUBLIC, RELATION, Access, Object
-from ...archive.changes import CatalogChange
-from ...archive.timeline import Timeline
 from ...catalog.model import Catalog
 from ...catalog.store import decode
 from ...gateway.sequence_blocks import BLOCK
 from ...lazy import dataclass
+from ...storage.archive.changes import CatalogChange
+from ...storage.archive.timeline import Timeline
 from ..browsing import changes_in
 from ..restoring import Restored
 from .former import FormerSequence, FormerTable, Name

@@ -10,18 +10,18 @@ from dataclasses import replace
 
 from ...catalog.model import Catalog, KeyKind, Sequence, Table, UniqueKey
 from ...catalog.triggers import Trigger, triggers_of
+from ...commands.ddl.blueprints import Blueprint, declared_blueprint
+from ...commands.ddl.sequences import drawn_by
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.outline import Definition, foreign_keys
+from ...gateway.shards.declarations import declared_constraints
+from ...gateway.shards.definitions import Constraint, default_name
+from ...gateway.shards.names import table_on
 from ...lazy import dataclass
-from ...running.defining.blueprints import Blueprint, declared_blueprint
-from ...running.defining.sequences import drawn_by
-from ...shards.declarations import declared_constraints
-from ...shards.definitions import Constraint, default_name
-from ...shards.names import table_on
-from ...sql.constraints import without_foreign_keys
-from ...sql.declared_types import POSTGRESQL, declared_types, redeclared
-from ...sql.sequences import with_sequences
+from ...parser.constraints import without_foreign_keys
+from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
+from ...parser.sequences import with_sequences
 from ...storage import duck
 from ...types import Column, quote_identifier, quote_string
 

@@ -11,15 +11,15 @@ from collections.abc import Callable
 from itertools import chain, count
 
 from ...access.roles import RELATION, Object
+from ...admin.system_tables.grouped import clause_of, groups_of
 from ...catalog.model import GroupedTable
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import owners_of_index
+from ...gateway.shards.stub_tables import index_names
 from ...lazy import dataclass
-from ...shards.definitions import owners_of_index
-from ...shards.elsewhere import index_names
-from ...sql.sort_keys import sort_clause
-from ...system_tables.grouped import clause_of, groups_of
+from ...parser.sort_keys import sort_clause
 from ...types import quote_identifier
 from .fate import Fate, Rights
 from .former import FormerSequence, FormerTable, Name, folded, shown, written

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from ...executor.dml.load import BATCH_ROWS
+from ...executor.dml.staged_load import arrow_moves
 from ...gateway.gateway import Gateway
-from ...results.result import Result
-from ...running.dml.load import BATCH_ROWS
-from ...running.dml.staged_load import arrow_moves
+from ...gateway.results.result import Result
 from ...storage import duck, interruption, settings
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier, quote_string

@@ -14,8 +14,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ...errors import Error, NotSupportedError
-from ...results.opening import always
-from ...results.result import Result
+from ...gateway.results.query_start import always
+from ...gateway.results.result import Result
 from ...session import Session
 from ...storage.previews import PREVIEW_ROWS, Preview, travelling_type
 from ...storage.type_makers import DuckDBPyType, sqltype

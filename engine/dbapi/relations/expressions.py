@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from ...lazy import dataclass
-from ...sql.lexer import Kind, significant
+from ...parser.lexer import Kind, significant
 from ...storage.type_makers import DuckDBPyType
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException

@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any
 
 from ...errors import Error
-from ...sql.lexer import Kind, significant
+from ...parser.lexer import Kind, significant
 from ...storage import duck
 from ...storage.converting import converter
 from ...types import Parameters, quote_string

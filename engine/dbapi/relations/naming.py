@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...errors import NotSupportedError
-from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ...sql.names import folded
-from ...sql.references import Reference, Sort, references
-from ...sql.target import start_of_target
+from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.names import folded
+from ...parser.references import Reference, Sort, references
+from ...parser.target import start_of_target
 from ...types import quote_identifier, quote_string
 
 _NO_ALIAS = frozenset(

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from ...results.frames import zone_of
-from ...results.opening import Opening, always
-from ...results.result import Result
+from ...gateway.results.frames import zone_of
+from ...gateway.results.query_start import Opening, always
+from ...gateway.results.result import Result
 from ...storage import duck
 from ...storage.converting import converter
 from ...types import Column, Row, quote_identifier, quote_string

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 from ...errors import ProgrammingError
-from ...sql.lexer import Kind, Lexeme, significant
-from ...sql.names import folded, name_at
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.names import folded, name_at
 from ...types import quote_identifier
 from ..exceptions import ParserException
 

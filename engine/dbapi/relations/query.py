@@ -13,8 +13,8 @@ from dataclasses import replace
 from itertools import pairwise
 
 from ...lazy import dataclass
-from ...sql.lexer import Kind, significant
-from ...sql.names import folded
+from ...parser.lexer import Kind, significant
+from ...parser.names import folded
 from ...types import quote_identifier
 from . import pieces
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ...lazy import dataclass
-from ...sql.names import folded
+from ...parser.names import folded
 from ...types import quote_identifier, quote_string
 from ..exceptions import InvalidInputException
 from ..missing import Missing

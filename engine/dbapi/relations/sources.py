@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from ...results.opening import WantsArrow, exactly
-from ...results.result import Result
-from ...sql.classify import StatementKind, classify
-from ...sql.lexer import significant
-from ...sql.names import folded
-from ...sql.split import split_script
+from ...gateway.results.query_start import WantsArrow, exactly
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind, classify
+from ...parser.lexer import significant
+from ...parser.names import folded
+from ...parser.split import split_script
 from ...types import Parameters
 from ..exceptions import InvalidInputException, ParserException
 from ..lending import no_frame

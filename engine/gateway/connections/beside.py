@@ -3,7 +3,7 @@
 DuckDB has committed it by then: one of its own transactions would keep the session from seeing what others commit.
 Tables are known by DuckDB's numbers for them: names may be exchanged, or taken by others.
 Promises: undoing drops the tables, views and sequences that were made, and gives temporary tables their rows back.
-Leaves to others: telling the user that all else stays (`running/`).
+Leaves to others: telling the user that all else stays (`executor/`).
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from contextlib import contextmanager, suppress
 
 from ...errors import Error
 from ...lazy import dataclass
-from ...shards.definitions import defaults_and_generated
 from ...storage import duck, interruption
 from ...types import quote_identifier
+from ..shards.definitions import defaults_and_generated
 
 KINDS = ("TABLE", "VIEW", "SEQUENCE")
 OUR_OWN = ("duckraft_", "__duckraft_")

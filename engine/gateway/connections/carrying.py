@@ -14,7 +14,7 @@ from collections.abc import Generator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from ...sql.parameters import parameters_in
+from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...storage.arriving import arriving
 from ...types import Column, Parameters

@@ -6,7 +6,7 @@ the first change, and with the first behind each savepoint; going back to a save
 again what the writers had done by then.
 Promises: from its first change to its end nobody else changes definitions. Nobody else writes the tables that
 it has changed, or has written before a change.
-Leaves to others: the way back (`Undo`), and that nobody uses what is not committed (`running/uncommitted.py`).
+Leaves to others: the way back (`Undo`), and that nobody uses what is not committed (`executor/uncommitted_ddl.py`).
 """
 
 from __future__ import annotations

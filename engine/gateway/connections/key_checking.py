@@ -1,6 +1,6 @@
 """When the keys that a transaction may have broken are checked: behind its statement, or at COMMIT.
 
-Leaves to others: which these are (`running/dml/keys/`), and the check itself (`constraints/checks.py`).
+Leaves to others: which these are (`executor/dml/keys/`), and the check itself (`constraints/checks.py`).
 """
 
 from __future__ import annotations

@@ -13,13 +13,13 @@ from dataclasses import replace
 
 from ...catalog.model import Catalog, Table
 from ...errors import InternalError
-from ...shards.binding import ROWS_PREFIX, rows_name
-from ...shards.names import shard_table
-from ...sql.target import find_target
+from ...parser.target import find_target
 from ...storage import duck, operations
 from ...storage.row_writes import RowWrites, rows_query
 from ...transactions.write_set import WriteSet
 from ...types import Parameters, quote_identifier
+from ..shards.binding import ROWS_PREFIX, rows_name
+from ..shards.names import shard_table
 from .reach import reached
 
 

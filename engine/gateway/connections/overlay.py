@@ -29,13 +29,13 @@ from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, NotSupportedError
+from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import Fragment, Move, Plan, TableSlot
-from ...shards.binding import attached_sql, attached_text, moved_rows, rows_name, union_of
-from ...shards.names import shard_table
-from ...shards.states import as_values, cast_list, has_states
-from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
+from ..shards.aggregate_states import as_values, cast_list, has_states
+from ..shards.binding import attached_sql, attached_text, moved_rows, rows_name, union_of
+from ..shards.names import shard_table
 from .carrying import Source, bring, described, make_like
 from .reach import reached
 from .transport import can_be_carried

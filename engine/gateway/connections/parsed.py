@@ -4,7 +4,7 @@ A text with parameters comes again as it is, and so does the SQL of a plan. Pars
 that selecting one row takes, and some milliseconds for a query of many branches.
 Promises: bounded; a statement from here runs as its text would: what is kept is only what the parser made of it, names
 are looked up each time. A setting that the parser heeds, such as `integer_division`, makes everything kept stale.
-Leaves to others: which statements are worth keeping (`running/reading/queries.py`).
+Leaves to others: which statements are worth keeping (`executor/queries/queries.py`).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Promises: `prepare` leaves the session in no transaction, whatever happens. `end` does all that the transaction did, or
 raises and leaves it prepared.
-Leaves to others: what is kept of it (`transactions/prepared.py`), who may end it (`running/transactions.py`).
+Leaves to others: what is kept of it (`transactions/prepared.py`), who may end it (`commands/transactions.py`).
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
-from ...groups.names import PREFIX
 from ...storage import interruption
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, joined
 from ...transactions import prepared as stored
+from ...transactions.distributed.names import PREFIX
 from ...transactions.pinned_parts import Bodies
 from ...transactions.prepared import Head, Owner, Prepared
 from ...transactions.transaction import State, Transaction

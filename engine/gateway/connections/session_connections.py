@@ -3,8 +3,8 @@
 A connection to a shard has that shard first in its search path, so that a user's own text runs there as it is.
 Promises: a setting that the session changes holds on all of them, also on those made later. `interrupt` may be called
 from any thread.
-Leaves to others: what to run; which settings a user may change (`running/duckdb_settings.py`); what the session's
-transaction does on these connections, and what it sees (`transactions.py`, `snapshots.py`).
+Leaves to others: what to run; which settings a user may change (`executor/settings/duckdb_settings.py`); what the
+session's transaction does on these connections, and what it sees (`transactions.py`, `snapshots.py`).
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
-    from ...participants.interface import Remote
     from ...storage.row_writes import Filters
+    from ..participants.interface import Remote
     from .handed_rows import HandedRows
 
 PROFILING = "duckraft_profiling"

@@ -20,14 +20,14 @@ from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
-from ...shards.looking import look
-from ...sql.isolation import Isolation
+from ...parser.isolation import Isolation
 from ...storage import duck
 from ...transactions.failures import MemtablePinnedError
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
+from ..shards.snapshot_start import look
 
 if TYPE_CHECKING:
     from ...storage.row_writes import Filters

@@ -4,7 +4,7 @@ A statement that changes data runs in the session's transaction or, if it has be
 shard that it changes, the session's connection to the shard is a writer, inside a DuckDB transaction.
 Promises: whatever ends a transaction leaves no connection inside one.
 Leaves to others: what its statements see (`snapshots.py`), locks, logs and commits (`transactions`), what
-statements do (`running`).
+statements do (`executor`).
 """
 
 from __future__ import annotations
@@ -23,9 +23,7 @@ from ...errors import (
     invariant,
 )
 from ...monitoring.recorder import note_phases
-from ...shards.elsewhere import numbered_view
-from ...shards.names import shard_table
-from ...sql.isolation import Isolation
+from ...parser.isolation import Isolation
 from ...storage import duck, interruption
 from ...storage.settings import Settings
 from ...transactions import key_map
@@ -34,6 +32,8 @@ from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, is_table_lock, rows_of
 from ...transactions.writer import ShardWriter
+from ..shards.names import shard_table
+from ..shards.stub_tables import numbered_view
 from .beside import Beside
 from .defining import Defining
 from .key_checking import Check, CheckingState, KeyChecking

@@ -12,10 +12,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from ...results.row_source import nests_too_deep
-from ...shards.states import as_values, has_states, typed_nulls
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier
+from ..results.row_source import nests_too_deep
+from ..shards.aggregate_states import as_values, has_states, typed_nulls
 from . import unions
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")

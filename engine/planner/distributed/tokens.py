@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
-from ...sql.lexer import read_lexemes
+from ...parser.lexer import read_lexemes
 from .operators import UnsupportedError
 
 Span = tuple[int, int]

@@ -15,7 +15,7 @@ from .wording import count, duration, moment
 
 if TYPE_CHECKING:
     from duckraft.engine.admin.sharding import ShardInfo
-    from duckraft.engine.services.subscriptions import SubscriptionStatus
+    from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
 
 _EVENTS, _TABLES = 30, 30
 _WIDEST = 320

@@ -136,8 +136,8 @@ class GroupArchiving:
         if not wish.settings.location:
             self._configure(gateway, {"location": ""})
             return None
-        from duckraft.engine.archive.objects import Objects
         from duckraft.engine.backup.outlines import group_location
+        from duckraft.engine.storage.archive.objects import Objects
 
         home = wish.settings
         location = Objects.open(group_location(home.location, home.timeline, id_)).location

@@ -1,6 +1,6 @@
 """What the primary of a group tells the metadata group of its condition, so that an idle group needs no queries.
 
-Leaves to others: acting on it (`settling.py`, `duckraft.engine.measuring.moot_alerts`).
+Leaves to others: acting on it (`settling.py`, `duckraft.engine.admin.measurements.inactive_alerts`).
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 
+from duckraft.engine.admin.measurements.inactive_alerts import is_untroubled
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.executor.remote.failover_wait import refusal
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.measuring.moot_alerts import is_untroubled
-from duckraft.engine.running.holding import refusal
 
 from ..links.links import Links
 from .guest import Guest

@@ -1,8 +1,9 @@
-"""The groups of nodes that keep shards, for a node of their home cluster: `duckraft.engine.services.groups.Groups`.
+"""The groups of nodes that keep shards, for a node of their home cluster:
+`duckraft.engine.gateway.services.groups.Groups`.
 
 Promises: a session is opened as soon as its group has a primary. A group that has had none for a while holds nobody up:
 who needs it is told at once.
-Leaves to others: running the groups (`supervisor.py`), noting them (`duckraft.engine.coordination.groups`).
+Leaves to others: running the groups (`supervisor.py`), noting them (`duckraft.engine.consensus.coordination.groups`).
 """
 
 from __future__ import annotations
@@ -13,18 +14,18 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from duckraft.engine.coordination.groups import (
+from duckraft.engine.consensus.coordination.groups import (
     Group,
     GroupRecords,
     KnownGroups,
     no_such_group,
     node_of_member,
 )
-from duckraft.engine.coordination.kept_mirror import KeptMirror
+from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.services.access_control import EMBEDDED
-from duckraft.engine.services.groups import GroupSession, GroupState
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.access_control import EMBEDDED
+from duckraft.engine.gateway.services.groups import GroupSession, GroupState
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage import interruption
 
 from ..links.identity import Credentials, NodeIdentity

@@ -2,7 +2,7 @@
 
 The primary looks for prepared transactions, also in its own database, and finishes changes of definitions. All other
 nodes look less often, for groups that the primary does not reach: whoever is first settles one.
-Leaves to others: what their outcome is (`duckraft.engine.running.distributed`).
+Leaves to others: what their outcome is (`duckraft.engine.cluster.distributed`).
 """
 
 from __future__ import annotations
@@ -12,16 +12,16 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
 
+from duckraft.engine.cluster.distributed.connections.metadata_group import is_primary
+from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
+from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
+from duckraft.engine.cluster.distributed.transactions.two_phase_commit import forget_decisions, settle_group
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.groups.steps import HOME
-from duckraft.engine.running.context import Context
-from duckraft.engine.running.distributed.connections.home import is_primary
-from duckraft.engine.running.distributed.connections.sessions import groups_of, sessions_of
-from duckraft.engine.running.distributed.definitions.schema_changes import finish
-from duckraft.engine.running.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
-from duckraft.engine.running.distributed.transactions.two_phase_commit import forget_decisions, settle_group
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.executor.context import Context
+from duckraft.engine.executor.remote.group_sessions import groups_of, sessions_of
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.transactions.distributed.steps import HOME
 
 from ..repeating import Repeating
 from .condition import Condition, condition_of

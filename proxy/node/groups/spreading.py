@@ -3,7 +3,8 @@
 Nobody says how many will come. So the groups are laid out anew whenever some have joined: for an hour, and beyond that
 until each has as many replicas as it had. From then on they stay where they are, as any group does.
 Promises: whoever is the primary goes on with it.
-Leaves to others: which nodes a group gets (`duckraft.engine.coordination.forming`), moving it (`db.replication`).
+Leaves to others: which nodes a group gets (`duckraft.engine.consensus.coordination.group_placement`), moving it
+(`db.replication`).
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 
 from duckraft.engine.admin.clustered import cluster_of
-from duckraft.engine.coordination.forming import laid_out
-from duckraft.engine.coordination.groups import GroupRecords
-from duckraft.engine.coordination.membership import MemberState
-from duckraft.engine.coordination.store import Delete, Store, Transaction
+from duckraft.engine.consensus.coordination.group_placement import laid_out
+from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.membership import MemberState
+from duckraft.engine.consensus.coordination.store import Delete, Store, Transaction
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass

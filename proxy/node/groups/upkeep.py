@@ -14,9 +14,9 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from duckraft.engine.coordination.cluster_settings import ALL_NODES, replicas_of
-from duckraft.engine.coordination.groups import GroupRecords, member_name, node_of_member
-from duckraft.engine.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.coordination.cluster_settings import ALL_NODES, replicas_of
+from duckraft.engine.consensus.coordination.groups import GroupRecords, member_name, node_of_member
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_identifier, quote_string

@@ -1,6 +1,6 @@
 """Who a node is, what it proves that by, and which nodes another one knows.
 
-Leaves to others: the proof itself (`handshake.py`), who belongs to the cluster (`engine/coordination`).
+Leaves to others: the proof itself (`handshake.py`), who belongs to the cluster (`engine/consensus/coordination`).
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import DataError, Error
-from duckraft.engine.pg_catalog.types import (
+from duckraft.engine.postgres.pg_catalog.types import (
     FLOAT4,
     FLOAT8,
     INT2,

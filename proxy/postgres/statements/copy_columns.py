@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.pg_catalog.types import BYTEA, VARBIT
+from duckraft.engine.postgres.column_bounds import bound_of
+from duckraft.engine.postgres.pg_catalog.types import BYTEA, VARBIT
 from duckraft.engine.types import Column
 
-from ..bounds import bound_of
 from ..values.arrays import parse_array_text
 from ..values.decoding import decode
 from .copy_rows import LINE, bad_line, column_name

@@ -12,8 +12,8 @@ from typing import Any
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.sql.lexer import Kind, matching_parenthesis
-from duckraft.engine.sql.words import Words
+from duckraft.engine.parser.lexer import Kind, matching_parenthesis
+from duckraft.engine.parser.words import Words
 from duckraft.engine.storage.text_files.encoding import codec_of
 
 from .known_settings import boolean

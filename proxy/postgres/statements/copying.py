@@ -13,11 +13,12 @@ from collections.abc import Iterator
 from datetime import MAXYEAR, MINYEAR, date
 from typing import TYPE_CHECKING
 
-from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
+from duckraft.engine.executor.dml.point.plans import PointPlans
 from duckraft.engine.gateway.columns import insertable_columns
-from duckraft.engine.results.result import Result
-from duckraft.engine.running.dml.point.plans import PointPlans
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.postgres.column_bounds import bound_of
+from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.storage.text_files.blank_lines import skipped
@@ -27,7 +28,6 @@ from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
 from duckraft.engine.types import Column, quote_identifier
 
 from ...spool import Spool
-from ..bounds import bound_of
 from ..origins import origins, told_columns
 from ..values.rows import takes_arrow
 from .copy_binary import BinaryReader

@@ -12,19 +12,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.gateway.results.query_start import Always, WantsArrow
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.results.opening import Always, WantsArrow
-from duckraft.engine.results.result import Result
-from duckraft.engine.results.row_source import BATCH_ROWS
-from duckraft.engine.sql.classify import StatementKind, classify
-from duckraft.engine.sql.lexer import Kind
-from duckraft.engine.sql.words import Words
+from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.lexer import Kind
+from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.dialect.additions import translated
+from duckraft.engine.postgres.statement import Statement, refuse_parameters
 from duckraft.engine.types import Column, Parameters, Row
 
 from ..values.rows import wants_arrow
-from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -233,7 +233,7 @@ class Fetch(Statement):
         columns = cursor.result.columns
         if not cursor.result.comes_as_arrow:
             return Result(columns, "FETCH", source=_Rows(cursor, self._count))
-        from duckraft.engine.results.arrow import ArrowRows
+        from duckraft.engine.gateway.results.arrow import ArrowRows
 
         schema = cursor.result.fetch_record_batch().schema
         return Result(columns, "FETCH", arrow=ArrowRows(schema, _batches(cursor, self._count)))

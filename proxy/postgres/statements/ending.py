@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.remembering import by_text
-from duckraft.engine.sql.words import Words
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.text_cache import by_text
+from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.statement import Statement, refuse_parameters
 from duckraft.engine.types import Parameters, quote_identifier
 
 from .setting import Change
-from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
     from ..state import ClientState

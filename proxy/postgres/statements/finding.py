@@ -6,25 +6,25 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from duckraft.engine.dialects.edits import edited
-from duckraft.engine.dialects.postgresql import table_edits
-from duckraft.engine.sql.lexer import significant
+from duckraft.engine.parser.lexer import significant
+from duckraft.engine.postgres.ddl.alter_table import find_alter_table
+from duckraft.engine.postgres.ddl.create_table import find_create_table
+from duckraft.engine.postgres.ddl.do_block import find_do
+from duckraft.engine.postgres.ddl.extensions import find_extension
+from duckraft.engine.postgres.ddl.indexes import find_alter_index, find_create_index
+from duckraft.engine.postgres.ddl.sequences import find_drop_sequence, find_rename_sequence
+from duckraft.engine.postgres.ddl.substitute_types import Substitute, find_type, with_substitute_types
+from duckraft.engine.postgres.ddl.temporary_table import find_create_until_commit
+from duckraft.engine.postgres.dialect.differences import table_edits
+from duckraft.engine.postgres.dialect.edits import edited
+from duckraft.engine.postgres.statement import Statement
 
-from .alter_table import find_alter_table
 from .copying import CopyIn, CopyOut, find_copy
-from .create_table import find_create_table
 from .cursors import find_close, find_declare, find_fetch
-from .do_block import find_do
 from .ending import find_deallocate, find_discard, find_listen
-from .extensions import find_extension
-from .indexes import find_alter_index, find_create_index
-from .sequences import find_drop_sequence, find_rename_sequence
 from .set_config import find_set_config
 from .setting import find_pragma, find_reset, find_set, find_show
 from .signals import find_signal
-from .statement import Statement
-from .substitute_types import Substitute, find_type, with_substitute_types
-from .temporary_table import find_create_until_commit
 
 if TYPE_CHECKING:
     from ..state import ClientState

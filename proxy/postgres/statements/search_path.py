@@ -1,13 +1,14 @@
 """PostgreSQL's `search_path` as the engine's: schemas that are not there are passed over, and none is implied.
 
-Leaves to others: when it is set and undone (`session_settings.py`), what names mean by it (`engine/resolving`).
+Leaves to others: when it is set and undone (`session_settings.py`), what names mean by it
+(`engine/dispatch/name_resolution`).
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from duckraft.engine.sql.search_path import MAIN, Place, SearchPath, names_in_path
+from duckraft.engine.parser.search_path import MAIN, Place, SearchPath, names_in_path
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session

@@ -25,8 +25,8 @@ from .known_settings import KNOWN, invalid
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
+    from duckraft.engine.parser.search_path import SearchPath
     from duckraft.engine.session import Session
-    from duckraft.engine.sql.search_path import SearchPath
 
 TIME_ZONE = "TimeZone"
 SEARCH_PATH = "search_path"

@@ -9,15 +9,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.lexer import Kind, Lexeme
-from duckraft.engine.sql.reader import Reader
+from duckraft.engine.parser.lexer import Kind, Lexeme
+from duckraft.engine.parser.reader import Reader
+from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.types import Column, Parameters
 
 from .known_settings import boolean
 from .setting import get_value, set_value, text_of, unknown_setting
-from .statement import Statement
 
 if TYPE_CHECKING:
     from ..state import ClientState

@@ -10,13 +10,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.lexer import Kind, Lexeme
-from duckraft.engine.sql.words import Words
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.lexer import Kind, Lexeme
+from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.statement import Statement, refuse_parameters
 from duckraft.engine.types import Column, Parameters, quote_identifier, quote_string
 
 from .session_settings import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE
-from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
     from ..state import ClientState

@@ -9,12 +9,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Notice
-from duckraft.engine.results.result import Result
-from duckraft.engine.sql.lexer import Kind
-from duckraft.engine.sql.words import Words
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.lexer import Kind
+from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.types import Column, Parameters
-
-from .statement import Statement
 
 if TYPE_CHECKING:
     from ..state import ClientState

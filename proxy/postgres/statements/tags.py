@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from string import digits
 
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 
 _COUNTING = frozenset({"SELECT", "FETCH"})
 _NOT_POSTGRESQLS = frozenset({"PRAGMA", "CALL", "EXECUTE"})

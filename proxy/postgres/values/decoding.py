@@ -19,11 +19,11 @@ from decimal import Decimal
 from functools import partial
 from typing import Any, TypeVar
 
-from duckraft.engine.dialects.additions import bytea
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.pg_catalog import types
-from duckraft.engine.pg_catalog.types import by_oid
+from duckraft.engine.postgres.dialect.additions import bytea
+from duckraft.engine.postgres.pg_catalog import types
+from duckraft.engine.postgres.pg_catalog.types import by_oid
 from duckraft.engine.storage.duck import typed_value
 
 from . import moments

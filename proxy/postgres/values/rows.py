@@ -15,8 +15,8 @@ from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.pg_catalog import types
-from duckraft.engine.pg_catalog.types import array_of, pg_type, told_type
+from duckraft.engine.postgres.pg_catalog import types
+from duckraft.engine.postgres.pg_catalog.types import array_of, pg_type, told_type
 from duckraft.engine.types import Column
 
 from ..writer import MAX_COLUMNS, Field

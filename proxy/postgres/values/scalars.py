@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.pg_catalog import types
+from duckraft.engine.postgres.pg_catalog import types
 
 from . import moments
 from .arrays import array_binary

@@ -4,8 +4,8 @@
 `results.py` handles outgoing rows and `arriving.py` incoming ones, both as the chunks of `chunks.py`.
 
 Arrow buffers closely resemble DuckDB vectors, so whole batches are converted with Arrow kernels and then split into
-chunks. Values that Arrow would alter are cast before they leave the engine (`engine/results/lossless.py`). DuckDB's WAL
-uses the same chunk format, which lets tests have DuckDB 2.0 itself read our output.
+chunks. Values that Arrow would alter are cast before they leave the engine (`engine/gateway/results/lossless.py`).
+DuckDB's WAL uses the same chunk format, which lets tests have DuckDB 2.0 itself read our output.
 """
 
 from .arriving import arrow_schema, select_list

@@ -6,8 +6,8 @@ Leaves to others: statements without columns; closing the result; batches and th
 
 from __future__ import annotations
 
-from duckraft.engine.results.lossless import lossless
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.lossless import lossless
+from duckraft.engine.gateway.results.result import Result
 
 from .chunks import Chunk, chunks_of, chunks_of_rows
 from .types import known_to, logical_type

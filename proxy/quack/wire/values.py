@@ -3,7 +3,7 @@
 This is the road of the few rows that are values before anybody asks for Arrow: counts, the answers of admin commands,
 rows that were read for their locks.
 Promises: what cannot be told from such a value is refused, not guessed.
-Leaves to others: the values that the engine makes Arrow of without a loss (`engine/results/arrow.py`).
+Leaves to others: the values that the engine makes Arrow of without a loss (`engine/gateway/results/arrow.py`).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import numpy as np
 import pyarrow as pa
 
 from duckraft.engine.errors import NotSupportedError
-from duckraft.engine.results.arrow import array_of as engine_array
+from duckraft.engine.gateway.results.arrow import array_of as engine_array
 from duckraft.engine.types import Column
 
 from .arrays import assembled, offsets_of

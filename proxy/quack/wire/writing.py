@@ -1,7 +1,7 @@
 """Arrow arrays as flat vectors.
 
 A whole array is converted at once, and each chunk's vector is then cut out of that: no Python runs for a value, but
-for those of a VARIANT. Takes the Arrow of `engine/results/lossless.py`, and what `arriving.py` says.
+for those of a VARIANT. Takes the Arrow of `engine/gateway/results/lossless.py`, and what `arriving.py` says.
 Promises: the members of a NULL are NULL, as DuckDB needs them.
 Leaves to others: how many rows a vector may have (`chunks.py`).
 """

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..workload import Table, Workload
+from tests.bench.workload import Table, Workload
+
 from .queries import QUERIES
 
 EVENTS, ORDERS, CUSTOMERS = 3_000_000, 600_000, 100_000

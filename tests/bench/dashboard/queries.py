@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from ..workload import Query
+from tests.bench.workload import Query
 
 QUERIES = {
     "revenue_by_day": Query("""

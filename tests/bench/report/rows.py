@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..tpch.run import Comparison
+    from tests.bench.tpch.run import Comparison
 
 _THREADS = os.cpu_count() or 1
 _SHARDS = 4
@@ -68,67 +68,67 @@ def _of_ratio(one: float, many: float, unit: str, digits: int) -> Figure:
 
 
 def _snowflake() -> Figure:
-    from ..snowflake import run
+    from tests.bench.snowflake import run
 
     return _of_queries(run.run(run.SCALE, _SHARDS, _THREADS, 3, ()))
 
 
 def _cluster() -> Figure:
-    from ..tpch import clustered, data
+    from tests.bench.tpch import clustered, data
 
     return _of_queries(clustered.run(1, 3, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
 
 
 def _load() -> Figure:
-    from .. import load
-    from ..tpch import data
+    from tests.bench import load
+    from tests.bench.tpch import data
 
     return _of_ratio(*load.run(1, _SHARDS, _THREADS, 3, data.default_folder(1)), "s", 1)
 
 
 def _start() -> Figure:
-    from .. import start
+    from tests.bench import start
 
     one, many = start.run(11)
     return Figure(many, f"{many:.3f} s (`duckdb` {one:.3f} s)")
 
 
 def _memory() -> Figure:
-    from .. import memory
+    from tests.bench import memory
 
     one, many = memory.run(3_000_000, 64, _THREADS, ["sort"])["sort"]
     return _of_ratio(one.limit_mb, many.limit_mb, "MB", 0)
 
 
 def _printing() -> Figure:
-    from .. import output
+    from tests.bench import output
 
     one, many = output.run(7, ["table"])["table"]
     return _of_ratio(one * 1e3, many * 1e3, "ms", 0)
 
 
 def _tpch() -> Figure:
-    from ..tpch import data, run
+    from tests.bench.tpch import data, run
 
     return _of_queries(run.run(1, _SHARDS, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
 
 
 def _point() -> Figure:
-    from .. import point
+    from tests.bench import point
 
     one, many = point.run(_SHARDS, 100_000, 5000)
     return _of_ratio(one * 1e6, many * 1e6, "µs", 0)
 
 
 def _route() -> Figure:
-    from .. import route
+    from tests.bench import route
 
     took_us = route.run(_SHARDS, 1000) * 1e6
     return Figure(took_us, f"{took_us:.1f} µs")
 
 
 def _inserts() -> Figure:
-    from .. import write
+    from tests.bench import write
 
     one, many = write.run(8, 1, 1000, 5)[1]
     return _of_ratio(1e6 / one, 1e6 / many, "µs", 0)

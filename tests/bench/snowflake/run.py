@@ -10,8 +10,8 @@ import click
 import duckdb
 
 from duckraft.engine.database import Database
+from tests.bench.tpch.run import Comparison, measure
 
-from ..tpch.run import Comparison, measure
 from . import data
 
 SCALE = 1.0

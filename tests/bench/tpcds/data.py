@@ -13,8 +13,8 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from ..tpch.data import copy_sql
-from ..workload import Query, Table, Workload
+from tests.bench.tpch.data import copy_sql
+from tests.bench.workload import Query, Table, Workload
 
 QUERY_NUMBERS = range(1, 100)
 

@@ -19,12 +19,12 @@ import click
 import duckdb
 
 from duckraft.proxy.client import RemoteSession, connect_remote
+from tests.bench.answers import difference, ordering
+from tests.bench.grouped import cluster_in_groups, idle_share, processes, worked_s
+from tests.bench.measure import peak_mb, reset_peak
+from tests.bench.traffic import between, over_loopback, sent
 from tests.cluster.processes import Cluster, Place, node
 
-from ..answers import difference, ordering
-from ..grouped import cluster_in_groups, idle_share, processes, worked_s
-from ..measure import peak_mb, reset_peak
-from ..traffic import between, over_loopback, sent
 from . import data
 from .run import plain_answer, sharded_answer
 

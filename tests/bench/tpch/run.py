@@ -14,10 +14,10 @@ import click
 import duckdb
 
 from duckraft.engine.database import Database
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
+from tests.bench.answers import Answer, difference, ordering
+from tests.bench.measure import take_turns
 
-from ..answers import Answer, difference, ordering
-from ..measure import take_turns
 from . import data
 
 

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 
-from ..layouts import TableSpec
+from tests.differential.layouts import TableSpec
+
 from .values import EXTRA_KINDS, KEY_POOLS, NULL_SHARE, cuts, literal, sql_type
 
 BEFORE = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from random import Random
 
-from ..harness import Statement
+from tests.differential.harness import Statement
+
 from .conditions import DEEPEST
 from .mistakes import mistaken
 from .naming import hard_to_name

@@ -16,9 +16,9 @@ from pathlib import Path
 from random import Random
 
 from duckraft.engine.database import Database
+from tests.differential.harness import Answer, Failure, Outcome, Statement, ask_sharded, difference
+from tests.differential.hunting import THREADS, Tally
 
-from ..harness import Answer, Failure, Outcome, Statement, ask_sharded, difference
-from ..hunting import THREADS, Tally
 from .definitions import DefinitionMaker, TriggerMaker
 from .keys import KeyMaker
 from .making import CRASH, Maker

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from ..layouts import STRATEGIES, TableSpec, clause
+from tests.differential.layouts import STRATEGIES, TableSpec, clause
+
 from .references import Reference, Step
 
 CRASH = Step("-- a crash")

@@ -12,7 +12,7 @@ import re
 import sqlite3
 from dataclasses import dataclass
 
-from ..harness import Answer, Failure, Outcome, Row, Statement, ask_plain, connect_plain
+from tests.differential.harness import Answer, Failure, Outcome, Row, Statement, ask_plain, connect_plain
 
 DONE = Answer((), ())
 _ABORTED = Failure("the transaction has failed", "25P02")

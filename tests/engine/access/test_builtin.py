@@ -9,9 +9,9 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.sql.statement import Statement
 from tests.engine.access.conftest import refused
 
 ATTACKS = [
@@ -258,7 +258,7 @@ def test_no_statement_reaches_a_file(database: Database, remote: Session, paths:
 
 @pytest.mark.parametrize("attack", [attack for attack in ATTACKS if "$1" not in attack])
 def test_the_embedding_program_is_not_held(database: Database, attack: str) -> None:
-    from duckraft.engine.running.permitting import permission
+    from duckraft.engine.executor.privileges import permission
 
     permission.check(database.session().context, Statement(attack))
 

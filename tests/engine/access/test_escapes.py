@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.pg_catalog.filling import refresh
+from duckraft.engine.postgres.pg_catalog.population import refresh
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import As, refused
 

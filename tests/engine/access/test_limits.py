@@ -8,11 +8,11 @@ from collections.abc import Callable
 import pytest
 
 from duckraft.engine.access.codec import access_from_json, access_to_json
-from duckraft.engine.coordination import locks as leased
-from duckraft.engine.coordination.store import Put, Transaction
+from duckraft.engine.consensus.coordination import locks as leased
+from duckraft.engine.consensus.coordination.store import Put, Transaction
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.table_format import NodeFormats
-from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import waiting
 from tests.engine.access.conftest import As, refused

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.dml import listed_rows
+from duckraft.engine.executor.dml import listed_rows
 
 from .conftest import As
 

@@ -3,7 +3,7 @@
 import pytest
 
 from duckraft.engine.access.masking import is_plain, masked
-from duckraft.engine.coordination.cluster_settings import SETTINGS
+from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.own_settings import OWN
 

@@ -13,7 +13,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.permitting.judging import Judge
+from duckraft.engine.executor.privileges.object_checks import Judge
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import As, refused
 

@@ -8,10 +8,10 @@ import pytest
 
 from duckraft.engine.access.codec import access_from_json, access_to_json
 from duckraft.engine.access.roles import Access, Role
-from duckraft.engine.alerts.conditions import Conditions
-from duckraft.engine.alerts.rules import AlertRule
+from duckraft.engine.catalog.alert_rules import AlertRule
 from duckraft.engine.database import Database
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.monitoring.alerts.conditions import Conditions
 from tests.engine.access.conftest import As, refused
 
 

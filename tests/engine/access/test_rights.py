@@ -8,9 +8,9 @@ from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.catalog.store import MemoryCatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, ProgrammingError
-from duckraft.engine.running.permitting import permission
+from duckraft.engine.executor.privileges import permission
+from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.sql.statement import Statement
 from tests.engine.access.conftest import As, refused
 
 READS_SECRET = [

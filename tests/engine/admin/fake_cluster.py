@@ -9,14 +9,14 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any, NoReturn
 
-from duckraft.engine.coordination.cluster_settings import checked, setting_named, with_defaults
-from duckraft.engine.coordination.groups import GroupRecords
-from duckraft.engine.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.cluster_settings import checked, setting_named, with_defaults
+from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.services.cluster import ClusterEvent, NodeState, ReplicaChecksums, ReplicaState
-from duckraft.engine.services.groups import GroupState
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.sql.consistency import Consistency
+from duckraft.engine.gateway.services.cluster import ClusterEvent, NodeState, ReplicaChecksums, ReplicaState
+from duckraft.engine.gateway.services.groups import GroupState
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.types import Row
 
 

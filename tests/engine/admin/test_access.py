@@ -9,7 +9,7 @@ from duckraft.engine.access.rights import Right, TableRight
 from duckraft.engine.access.verifiers import Verifier
 from duckraft.engine.admin import access
 from duckraft.engine.database import Database
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 from tests.engine.admin.support import sqlstate_of

@@ -13,7 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from tests.engine.admin.support import sqlstate_of
-from tests.engine.running.support import Beside, until
+from tests.engine.executor.support import Beside, until
 
 SLOW = "SELECT count(*) FROM range(100_000_000_000) WHERE range % 7 = 3"
 

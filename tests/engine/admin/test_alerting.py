@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
 
 LAG = "(SELECT max(lag_s) FROM duckraft.replicas) > 5"

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.admin.grammar import Grammar
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.sql.lexer import significant
+from duckraft.engine.parser.lexer import significant
 
 WAYS = Grammar("DO 'what' [AT place] [FAST | SLOWLY FOR 'time'] {NOW | LATER}")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.services.server import Listener, Pool
+from duckraft.engine.gateway.services.server import Listener, Pool
 from duckraft.engine.session import Session
 
 

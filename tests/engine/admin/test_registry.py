@@ -8,14 +8,14 @@ from duckraft.engine.access.rights import Right
 from duckraft.engine.admin import registry
 from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands import show
+from duckraft.engine.admin.system_tables.lists import LISTS, SystemTable
+from duckraft.engine.admin.system_tables.shards import OF_SHARDS
+from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.describing import describe
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.classify import ADMIN_WORDS, CATALOG_LISTS, StatementKind, classify
 from duckraft.engine.session import Session
-from duckraft.engine.sql.classify import ADMIN_WORDS, CATALOG_LISTS, StatementKind, classify
-from duckraft.engine.system_tables.lists import LISTS, SystemTable
-from duckraft.engine.system_tables.shards import OF_SHARDS
 from tests.engine.admin.support import sqlstate_of
 
 

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.admin.replica_checks import Difference
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.services.cluster import ReplicaChecksums
+from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
 from duckraft.engine.storage.checksum import Checksum, TablePart
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
+from duckraft.engine.admin.measurements.checksums import Moment
 from duckraft.engine.database import Database
-from duckraft.engine.measuring.checksums import Moment
-from duckraft.engine.services.cluster import ReplicaChecksums
+from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of

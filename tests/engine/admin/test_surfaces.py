@@ -6,8 +6,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, ProgrammingError
-from duckraft.engine.results.opening import always
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.results.query_start import always
+from duckraft.engine.gateway.services.sessions import Client
 
 
 @pytest.mark.slow

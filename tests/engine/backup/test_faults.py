@@ -19,17 +19,17 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.archive.directory_store import DirectoryStore
-from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import archiver, shipping
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.restoring import LATEST, Target, choose, restore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.storage.archive.directory_store import DirectoryStore
+from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import now_us
 from tests.cluster.disks import Disk, can_mount
-from tests.engine.archive.seaweed import use_made_up_credentials
-from tests.engine.coordination.patience import PATIENCE_S, until
+from tests.engine.consensus.coordination.patience import PATIENCE_S, until
+from tests.engine.storage.archive.seaweed import use_made_up_credentials
 
 pytestmark = pytest.mark.timed
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.archive.changes import Changes, Commit
-from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup.restoring import LATEST, Target, choose, position_of, restore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.storage.archive.changes import Changes, Commit
+from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import now_us
 from tests.engine.backup.archived import archiver_of, contents, open_archived, restored, rows
 

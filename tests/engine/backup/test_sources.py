@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.archive.timeline import timelines
 from duckraft.engine.backup import relay, shipping
 from duckraft.engine.backup.restoring import Target
+from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import Error
-from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
+from duckraft.engine.storage.archive.timeline import timelines
 from duckraft.engine.storage.log_clock import now_us
 from tests.engine.backup.archived import archiver_of, files_in, restored, roll_back, rows, store_away
 from tests.engine.replication.in_process import Members, wait_for

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.shards.names import shard_table
+from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.storage import duck
 from tests.engine.backup.commanded import Archived, archived_in, error_of
 

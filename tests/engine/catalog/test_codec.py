@@ -14,7 +14,7 @@ import pytest
 from duckraft.engine.access.rights import Right, TableRight
 from duckraft.engine.access.roles import RELATION, Access, Role
 from duckraft.engine.access.verifiers import Verifier
-from duckraft.engine.alerts.rules import AlertRule, AlertRules, Level
+from duckraft.engine.catalog.alert_rules import AlertRule, AlertRules, Level
 from duckraft.engine.catalog.codec import MalformedCatalogError, catalog_from_json, catalog_to_json
 from duckraft.engine.catalog.model import (
     REFERENCE_SHARD,

@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.catalog.definition import Shape, check_keys, placements_for, strategy_for
 from duckraft.engine.catalog.model import Catalog, Table, TableState
 from duckraft.engine.errors import Error
-from duckraft.engine.sql.clauses import parse_create_table
+from duckraft.engine.parser.clauses import parse_create_table
 from duckraft.engine.types import Column
 
 SHAPE = Shape((Column("a", "INTEGER"), Column("b", "VARCHAR")), (), ())

@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.dbapi import Connection
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.running.distributed.in_process import InProcess
+from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.serving import serving
 

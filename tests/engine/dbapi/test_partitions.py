@@ -16,9 +16,9 @@ import pyarrow as pa
 import pytest
 
 import duckraft
+from duckraft.engine.cluster.partitions import registry, snapshots
 from duckraft.engine.database import Database
 from duckraft.engine.dbapi.partitions import Partition
-from duckraft.engine.running.partitions import registry, snapshots
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.serving import serving

@@ -13,7 +13,7 @@ import pytest
 import duckraft
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.backup.stream.following import archived, brief, copies, run
+from tests.engine.cdc.stream.following import archived, brief, copies, run
 from tests.proxy.serving import serving
 from tests.shell.support import command_line, environment
 

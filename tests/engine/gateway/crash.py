@@ -25,11 +25,11 @@ import pyarrow
 
 # The children are forked from here: what is imported now is not imported again by each of them.
 from duckraft.engine.catalog import store
+from duckraft.engine.commands.ddl import ddl, recovery
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.executor.dml import dml, scatter
 from duckraft.engine.planner import cache, explain
-from duckraft.engine.running.defining import ddl, recovery
-from duckraft.engine.running.dml import dml, scatter
 from duckraft.engine.storage import duck
 
 IMPORTED_BEFORE_FORKING = (ddl, dml, recovery, scatter, cache, explain, numpy, pyarrow)

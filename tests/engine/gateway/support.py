@@ -10,8 +10,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.session import Session
-from duckraft.engine.shards.names import shard_table
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.log import SegmentedLog
 from duckraft.engine.types import Parameters, Row
@@ -96,5 +96,5 @@ def create_as_before(session: Session, sql: str) -> None:
     The tables that it references must be legacy tables too.
     """
     with legacy_tables(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr("duckraft.engine.running.defining.tables.without_keys", lambda create: (create, []))
+        patch.setattr("duckraft.engine.commands.ddl.tables.without_keys", lambda create: (create, []))
         session.execute(sql)

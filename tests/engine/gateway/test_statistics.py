@@ -16,9 +16,9 @@ import pytest
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.database import Database
+from duckraft.engine.executor.queries import queries
 from duckraft.engine.planner.statistics import Bounds
 from duckraft.engine.planner.tier import Tier
-from duckraft.engine.running.reading import queries
 from duckraft.engine.session import Session
 from tests.differential.harness import connect_plain
 

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from duckraft.engine.coordination.cluster_settings import Balancer
+from duckraft.engine.consensus.coordination.cluster_settings import Balancer
 from duckraft.engine.planner.balancing import Reader, deal
 
 BIG = Reader(1, "big", zone="east", threads=8, running=5, health=100)

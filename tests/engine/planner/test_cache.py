@@ -11,10 +11,10 @@ from uuid import UUID
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.executor.queries import queries
 from duckraft.engine.planner.cache import PlanCache, plan_key
 from duckraft.engine.planner.planner import Planned
 from duckraft.engine.planner.tier import Tier
-from duckraft.engine.running.reading import queries
 from duckraft.engine.session import Session
 
 ROWS = 200

@@ -13,10 +13,10 @@ import pytest
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.database import Database
+from duckraft.engine.parser.split import split_script
 from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.planner.moving import JoinStrategy, width
 from duckraft.engine.session import Session
-from duckraft.engine.sql.split import split_script
 from tests.golden import check_file
 
 HERE = Path(__file__).parent

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.parser.split import split_script
 from duckraft.engine.session import Session
-from duckraft.engine.sql.split import split_script
 from tests.golden import check_file
 
 HERE = Path(__file__).parent

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
+from duckraft.engine.consensus.raft.disk_log import DiskLog
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.raft.disk_log import DiskLog
-from duckraft.engine.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.replication.base_backup import fetch, found, send
 from duckraft.engine.replication.founding import found_from
 from duckraft.engine.replication.journal import Journal

@@ -13,7 +13,7 @@ from duckraft.engine.errors import (
     OperationalError,
 )
 from duckraft.engine.replication import replay
-from tests.engine.running.defining.transactional import migration
+from tests.engine.commands.ddl.transactional import migration
 
 from .helping import Helping
 from .in_process import Members, others, wait_for

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.coordination.cluster_settings import SETTINGS
+from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.replication import barriers
 from duckraft.engine.replication.journal import Journal
-from duckraft.engine.sql.durations import milliseconds
 
 from .in_process import Member, Members, wait_for
 

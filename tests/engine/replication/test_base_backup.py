@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.raft.membership import Membership
 from duckraft.engine.replication import base_backup
 
 

@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from duckraft.engine.admin.measurements.checksums import Moment
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError, QueryCanceledError
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.measuring.checksums import Moment
 from duckraft.engine.replication import checksum_runs
 from duckraft.engine.replication.checksum_runs import ChecksumRuns
 from duckraft.engine.session import Session

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine.cluster.resharding.tasks import next_epoch
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind
+from duckraft.engine.consensus.raft.state import Reason, Refused
 from duckraft.engine.errors import Error
-from duckraft.engine.raft.membership import Change, ChangeKind
-from duckraft.engine.raft.state import Reason, Refused
 from duckraft.engine.replication import journal, records, replica
 from duckraft.engine.replication.failures import NotPrimaryError
 from duckraft.engine.replication.records import Kind, Record
-from duckraft.engine.running.resharding.tasks import next_epoch
 
 from .in_process import ELECTION_S, Members, wait_for
 

@@ -10,6 +10,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.commands.ddl.shard_changes import redo
 from duckraft.engine.errors import (
     Error,
     IntegrityError,
@@ -20,7 +21,6 @@ from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.replication import replica
 from duckraft.engine.replication.base_backup import fetch, send
 from duckraft.engine.replication.failures import BaseBackupNeededError, NotPrimaryError
-from duckraft.engine.running.defining.shard_changes import redo
 
 from .in_process import CLUSTER, Members, others, wait_for
 

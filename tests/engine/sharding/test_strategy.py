@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.engine.errors import CatalogFileError, NoShardError
+from duckraft.engine.parser.clauses import parse_create_table
 from duckraft.engine.sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,
@@ -27,7 +28,6 @@ from duckraft.engine.sharding import (
 )
 from duckraft.engine.sharding.keys import find_key_type
 from duckraft.engine.sharding.values import sql_literal
-from duckraft.engine.sql.clauses import parse_create_table
 from tests.engine.sharding.key_values import KEY_VALUES, UNORDERED
 
 TYPE_NAMES = list(KEY_VALUES)

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from duckraft.engine.alerts.builtin import OF_ALL
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.monitoring.alerts.builtin import OF_ALL
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.memory_budget import MemoryBudget, Usage, largest
 from tests.engine.damage import error_of

@@ -14,12 +14,12 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine import crashpoints
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.gateway.connections.write_sets import SessionWriteSets
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
-from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import store
 from duckraft.engine.transactions.memtable import Memtable
 from duckraft.engine.transactions.row_cache import RowCache

@@ -19,7 +19,7 @@ from duckraft.engine.transactions import prepared, store, writer
 from duckraft.engine.transactions.keyed_writes import KeyedWrites
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
-from tests.engine.backup.stream import following
+from tests.engine.cdc.stream import following
 from tests.engine.replication.in_process import Members, others, wait_for
 
 pytestmark = pytest.mark.slow

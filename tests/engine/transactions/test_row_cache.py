@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.dml.point.tables import describe
+from duckraft.engine.executor.dml.point.tables import describe
 from duckraft.engine.storage import duck
 from duckraft.engine.transactions.row_cache import INEXACT
 from duckraft.engine.transactions.write_set import UNKNOWN

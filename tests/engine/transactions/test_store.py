@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.storage import duck
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 
 @pytest.fixture

@@ -19,11 +19,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup.restoring import LATEST, choose, restore
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError
+from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log import SegmentedLog
 from tests.engine.damage import refusal
 from tests.engine.transactions.crash_child import change

@@ -30,7 +30,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
-from tests.engine.running.support import cancelling, until
+from tests.engine.executor.support import cancelling, until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
 from tests.proxy.serving import Serving, serving

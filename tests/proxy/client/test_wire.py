@@ -10,7 +10,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.results.opening import always
+from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.storage.rows import packed
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.client.target import Target

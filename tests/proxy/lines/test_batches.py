@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingError, QueryCanceledError
-from duckraft.engine.results.opening import Always, always, exactly
+from duckraft.engine.gateway.results.query_start import Always, always, exactly
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER, Frame

@@ -23,7 +23,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER
 from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
 from tests.proxy.serving import Serving, serving

@@ -10,12 +10,12 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
-from duckraft.engine.results.opening import always
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.query_start import always
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.proxy.serving import serving
 
 ENDLESS = "FROM range(1e12::BIGINT)"

@@ -9,10 +9,10 @@ from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any, cast
 
-from duckraft.engine.coordination.cluster_settings import ClusterSettings
-from duckraft.engine.coordination.membership import Member, MemberState
-from duckraft.engine.raft.driver import Status
-from duckraft.engine.raft.membership import Membership
+from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.raft.driver import Status
+from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.transactions.transactions import Transactions
 from duckraft.proxy.node.failure_detector import FailureDetector
 from duckraft.proxy.node.reports import Heard, Report

@@ -6,11 +6,11 @@ from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
-from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member, Membership
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, Membership
 from duckraft.engine.errors import Error, StoreUnavailableError
 from duckraft.proxy.node.attendance import Attendance
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 
 def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:

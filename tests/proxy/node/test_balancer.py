@@ -8,12 +8,12 @@ from dataclasses import replace
 
 import pytest
 
-from duckraft.engine.balancing.advice import Move
 from duckraft.engine.catalog.resharding import Layout, Stage, Task
-from duckraft.engine.coordination.groups import GroupRecords
-from duckraft.engine.coordination.moves import begin_move, begun_move
+from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.moves import begin_move, begun_move
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.sharding.rebalancing.advice import Move
 from duckraft.proxy.node.balancer import Balancer
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from duckraft.engine.coordination.membership import Member
+from duckraft.engine.consensus.coordination.membership import Member
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.cluster import NodeCluster
 from duckraft.proxy.node.reports import Heard

@@ -7,14 +7,14 @@ from collections import Counter
 from types import SimpleNamespace
 from typing import Any
 
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member, Membership
-from duckraft.engine.coordination.store import Delete, Transaction
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, Membership
+from duckraft.engine.consensus.coordination.store import Delete, Transaction
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.cluster_state import ClusterState
 from duckraft.proxy.node.events import Events
-from tests.engine.coordination.patience import PATIENCE_S, until
+from tests.engine.consensus.coordination.patience import PATIENCE_S, until
 
 
 def test_it_follows_the_store_and_keeps_what_that_loses() -> None:

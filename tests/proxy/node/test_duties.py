@@ -7,14 +7,14 @@ from typing import Any, cast
 
 import pytest
 
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member, Membership, MemberState
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState
 from duckraft.engine.database import Database
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.duties import RECOVERY, Duties
 from duckraft.proxy.node.high_water import HighWaterMarks
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from .played import COMMITTED, Played
 
@@ -31,7 +31,7 @@ def test_a_node_that_waits_for_a_person_does_so_though_the_store_was_away_at_fir
         return set_state(members, name, state)
 
     monkeypatch.setattr(Membership, "set_state", away_at_first)
-    monkeypatch.setattr("duckraft.engine.coordination.kept_mirror._PAUSE_S", 0.01)
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.mirror_thread._PAUSE_S", 0.01)
     node, sent = Played(), set[int]()
     node.links.on_message = node.links.serve = lambda *_: None
     node.links.send = lambda number, *_: sent.add(number)

@@ -11,21 +11,21 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.coordination.configuration import ClusterConfiguration
-from duckraft.engine.coordination.etcd import EtcdStore
-from duckraft.engine.coordination.etcd_gateway import Gateway
-from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member, MemberState
-from duckraft.engine.coordination.ownership import owner
-from duckraft.engine.coordination.store import Delete, Transaction
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.etcd import EtcdStore
+from duckraft.engine.consensus.coordination.etcd_gateway import Gateway
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.coordination.ownership import owner
+from duckraft.engine.consensus.coordination.store import Delete, Transaction
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.errors import OperationalError, ProgrammingError, StoreUnavailableError
-from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.proxy.node.etcd import EtcdCoordination, found, open_etcd
 from duckraft.proxy.node.options import EtcdOptions
 from duckraft.proxy.tls import client_context
-from tests.engine.coordination.etcd_members import EtcdMember, etcd_cluster
-from tests.engine.coordination.patience import PATIENCE_S
-from tests.engine.coordination.subjects import next_change
+from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
+from tests.engine.consensus.coordination.patience import PATIENCE_S
+from tests.engine.consensus.coordination.subjects import next_change
 from tests.proxy.certificates import make_certificate
 from tests.proxy.node.members import Nodes, comes_true, present
 
@@ -52,7 +52,7 @@ def nodes(member: EtcdMember, tmp_path: Path) -> Iterator[Nodes]:
 
 
 def test_nodes_meet_in_etcd_and_agree_there(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("duckraft.engine.coordination.kept_lease._LEAVE_S", PATIENCE_S)
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.lease_keeper._LEAVE_S", PATIENCE_S)
     first = nodes.start("n1")
     second = nodes.start("n2", first.address)
     assert comes_true(lambda: present(first) == {"n1", "n2"})
@@ -157,7 +157,7 @@ def test_a_second_cluster_cannot_take_the_keys_of_the_first(nodes: Nodes) -> Non
 
 
 def test_an_etcd_may_want_certificates_and_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("duckraft.engine.coordination.etcd_gateway.SILENT_S", 0.0)
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.etcd_gateway.SILENT_S", 0.0)
     certificate = make_certificate(tmp_path)
     (tmp_path / "password").touch(0o600)
     (tmp_path / "password").write_text("quack\n")

@@ -11,8 +11,8 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.results.offered import OfferedRows
-from duckraft.engine.services.groups import Offer
+from duckraft.engine.gateway.results.shuffle_output import OfferedRows
+from duckraft.engine.gateway.services.groups import Offer
 from duckraft.proxy.node.exchange import Exchange
 from duckraft.proxy.node.links import requests
 from tests.proxy.node.links.nodes import linked

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.coordination.outline import OUTLINE_NAME, GroupOutline, Outline
+from duckraft.engine.consensus.coordination.outline import OUTLINE_NAME, GroupOutline, Outline
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.proxy.node import founding

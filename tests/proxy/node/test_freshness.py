@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from duckraft.engine.coordination.cluster_settings import ClusterSettings
+from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings
 from duckraft.proxy.node.freshness import Freshness
 
 from .played import COMMITTED, Played

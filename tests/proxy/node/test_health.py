@@ -15,7 +15,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import duck
 from duckraft.proxy.node.health import Health
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 
 def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from duckraft.engine.consensus.raft.driver import Status
+from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.raft.driver import Status
-from duckraft.engine.raft.membership import Membership
 from duckraft.proxy.node.high_water import HighWaterMarks
 from tests.proxy.node.links.nodes import linked
 

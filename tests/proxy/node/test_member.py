@@ -12,9 +12,9 @@ from typing import NoReturn
 
 import pytest
 
+from duckraft.engine.consensus.raft.membership import Change, ChangeKind
+from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.raft.membership import Change, ChangeKind
-from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
 from duckraft.proxy.node.coordination import OwnCoordination
 from duckraft.proxy.node.member import ClusterMember, set_files_aside

@@ -12,11 +12,11 @@ from dataclasses import replace
 
 import pytest
 
+from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.raft.membership import Membership
 from duckraft.proxy.node.office import Office
 from duckraft.proxy.node.reports import Heard, Report
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 from .played import COMMITTED, Played, report
 

@@ -13,12 +13,12 @@ import duckdb
 import pyarrow as pa
 import pytest
 
+from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.results.lossless import lossless
-from duckraft.engine.results.opening import exactly
-from duckraft.engine.running.distributed.connections.load_stream import LoadStream
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.results.lossless import lossless
+from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.database import Database
-from tests.engine.pg_catalog.support import ask as ask
-from tests.engine.pg_catalog.support import empty as empty
-from tests.engine.pg_catalog.support import shop as shop
+from tests.engine.postgres.pg_catalog.support import ask as ask
+from tests.engine.postgres.pg_catalog.support import empty as empty
+from tests.engine.postgres.pg_catalog.support import shop as shop
 from tests.proxy.postgres.messaging import Client
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from duckraft.engine.errors import Error, Notice, OperationalError
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.postgres import messages as m
 from tests.engine.two_nodes import Node, two_nodes

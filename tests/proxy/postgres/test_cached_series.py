@@ -16,7 +16,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.postgres.reader import lone_execution
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.proxy.serving import Serving, serving
 
 from . import frames

@@ -28,7 +28,7 @@ from duckraft.proxy.rate_limit import FREE_FAILURES_OF_USER
 from duckraft.proxy.server import Address
 from duckraft.proxy.serving import ClientOptions, reload
 from duckraft.proxy.tls import server_context
-from tests.engine.running.support import cancelling
+from tests.engine.executor.support import cancelling
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import password, startup
 from tests.proxy.serving import Serving, serving

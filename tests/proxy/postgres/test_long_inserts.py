@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from duckraft.engine.sql import listed
+from duckraft.engine.parser import literal_rows
 from duckraft.proxy.postgres import backend, messages, preparing
 from duckraft.proxy.postgres.long_inserts import LongInsert
 from tests.proxy.postgres.messaging import Client
@@ -16,7 +16,7 @@ _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
 
 def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
-    looked_at = listed.with_first_row
+    looked_at = literal_rows.with_first_row
 
     def noted(text: str) -> str | None:
         short = looked_at(text)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.dialects.additions import translated
+from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.proxy.postgres.origins import origins
-from tests.engine.pg_catalog.support import Asking
+from tests.engine.postgres.pg_catalog.support import Asking
 
 _NUMBER = """
     SELECT c.oid, a.attnum FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid

@@ -10,9 +10,9 @@ from typing import NamedTuple
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.services.sessions import Client as Identity
+from duckraft.engine.gateway.services.sessions import Client as Identity
 from duckraft.proxy.postgres import messages as m
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 
 from . import frames
 from .messaging import Client

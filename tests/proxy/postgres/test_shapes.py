@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from duckraft.engine.dialects.additions import translated
+from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.proxy.postgres import messages as m
 from tests.proxy.postgres.messaging import Client
 

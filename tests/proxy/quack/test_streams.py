@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.results.result import Result
-from duckraft.engine.running.holding import refusal
+from duckraft.engine.executor.remote.failover_wait import refusal
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import streams, wire
 from tests.proxy.quack.client import ASKS_TABLES, Client, RefusedError, stream_call

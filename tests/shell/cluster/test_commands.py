@@ -18,7 +18,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.shell import cli, exit_codes
 from duckraft.shell.cluster.local import find_node, find_nodes
 from duckraft.shell.cluster.processes import ProcessState
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 from tests.proxy.node.members import comes_true
 from tests.shell.support import ask, environment
 

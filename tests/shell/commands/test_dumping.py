@@ -13,7 +13,7 @@ from duckraft.shell.exceptions import CommandError
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
-from tests.engine.running.distributed.in_process import InProcess
+from tests.engine.cluster.distributed.in_process import InProcess
 
 Capture = pytest.CaptureFixture[str]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
 
-from duckraft.engine.results.arrow import rows_of_values
+from duckraft.engine.gateway.results.arrow import rows_of_values
 from duckraft.engine.types import Column, Row
 from duckraft.shell.formats import FORMATS, Style
 from duckraft.shell.formats.arrow_batch import ArrowBatch, printer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.sql.lexer import significant
+from duckraft.engine.parser.lexer import significant
 from duckraft.engine.types import Column
 from duckraft.shell.prompt.scope import sources_at
 

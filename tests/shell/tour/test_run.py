@@ -10,8 +10,8 @@ from duckraft.shell import cli, exit_codes
 from duckraft.shell.tour import run, stage
 from duckraft.shell.tour.chapters import Chapter, ClusterCommand, Stop
 from duckraft.shell.tour.flights import FlightsMissingError
+from tests.shell.support import run_process
 
-from ..support import run_process
 from .stages import OneDatabase
 
 SMALL = (

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.alerts.builtin import BUILT_IN
-from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.catalog.store import FORMAT_WITH_ARCHIVE, CatalogStore
+from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
-from duckraft.engine.running.describing import describe
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
+from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
 from tests.engine.backup.commanded import archived_in, error_of
-from tests.engine.running.support import until
+from tests.engine.executor.support import until
 
 
 def firing(database: Database) -> set[str]:

@@ -12,7 +12,7 @@ from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands.cluster import COMMANDS
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.services.cluster import ReplicaChecksums
+from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
 from duckraft.engine.storage.checksum import Checksum, TablePart
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.shards.names import shard_table
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.storage import duck
 from tests.configurations.groups import with_groups
 from tests.engine.gateway.support import create_as_before, error_of, rows

@@ -7,12 +7,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from duckraft.engine.admin.measurements.checksums import Moment
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.standby.making import make_standby
 from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.database import Database
-from duckraft.engine.measuring.checksums import Moment
-from duckraft.engine.services.standby import StandbyStatus
+from duckraft.engine.gateway.services.standby import StandbyStatus
 from duckraft.engine.types import Row
 
 PATIENCE_S = 60.0

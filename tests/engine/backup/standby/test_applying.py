@@ -14,14 +14,14 @@ from dataclasses import replace
 
 import pytest
 
-from duckraft.engine.archive.changes import CatalogChange, Change, Changes, Commit, Parts
+from duckraft.engine import crashpoints
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.applying import TOGETHER_BYTES, Applier
 from duckraft.engine.catalog.model import GroupedTable
 from duckraft.engine.catalog.store import encode
 from duckraft.engine.errors import NotSupportedError, SerializationError
 from duckraft.engine.storage import operations
-from duckraft.engine.testing import crashpoints
+from duckraft.engine.storage.archive.changes import CatalogChange, Change, Changes, Commit, Parts
 from tests.engine.backup.standby import workload
 from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
 

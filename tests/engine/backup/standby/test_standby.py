@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.archive.timeline import Timeline
+from duckraft.engine import crashpoints
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.making import make_standby
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
-from duckraft.engine.services.sessions import Client
-from duckraft.engine.testing import crashpoints
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.storage.archive.timeline import Timeline
 from tests.engine.backup.standby.pair import PATIENCE_S, PROMOTED, Pair, contents, run
 
 pytestmark = pytest.mark.slow

@@ -10,11 +10,11 @@ import pytest
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError
+from duckraft.engine.executor.queries import queries
 from duckraft.engine.gateway.connections.overlay import Overlay
 from duckraft.engine.planner.moving import JoinStrategy
 from duckraft.engine.planner.plan import Plan
 from duckraft.engine.planner.tier import Tier
-from duckraft.engine.running.reading import queries
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row

@@ -12,7 +12,7 @@ import pytest
 from duckraft.engine.catalog.store import FORMAT, FORMAT_WITH_PREPARED
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.commit import CommitPipeline
 

@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.running.support import Beside, until
+from tests.engine.executor.support import Beside, until
 
 pytestmark = pytest.mark.sql
 

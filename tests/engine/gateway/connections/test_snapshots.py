@@ -15,8 +15,8 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.settings import Settings
 from duckraft.engine.transactions.writer import ShardWriter
 from duckraft.engine.types import Row
+from tests.engine.executor.support import Beside
 from tests.engine.gateway.support import keys_of_three_shards, rows
-from tests.engine.running.support import Beside
 
 pytestmark = pytest.mark.slow
 

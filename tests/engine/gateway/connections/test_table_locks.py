@@ -8,8 +8,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import waiting
 from tests.configurations.groups import with_groups
+from tests.engine.executor.support import Beside, until
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.support import Beside, until
 
 pytestmark = pytest.mark.sql
 

@@ -12,8 +12,8 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
+from tests.engine.executor.support import Beside, until
 from tests.engine.gateway.support import create_as_before, error_of, keys_of_three_shards, rows
-from tests.engine.running.support import Beside, until
 
 pytestmark = pytest.mark.sql
 

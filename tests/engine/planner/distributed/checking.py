@@ -10,10 +10,10 @@ from random import Random
 from typing import Any
 from unittest.mock import patch
 
+from duckraft.engine.cluster.distributed.queries.sampling import Samples
 from duckraft.engine.planner.plan import Plan
 from duckraft.engine.planner.tier import Tier
-from duckraft.engine.running.distributed.queries.sampling import Samples
-from tests.engine.running.distributed.both import Both
+from tests.engine.cluster.distributed.both import Both
 
 
 @contextmanager

@@ -9,8 +9,8 @@ import pytest
 from tests.bench import comparison
 from tests.bench.dashboard.data import workload
 from tests.bench.deployment import Deployment
+from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.planner.distributed.checking import analyzed
-from tests.engine.running.distributed.both import Both, opened
 
 pytestmark = pytest.mark.slow
 

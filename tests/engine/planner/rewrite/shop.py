@@ -10,8 +10,8 @@ from dataclasses import dataclass
 import duckdb
 
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.shards.binding import attached_sql
 from duckraft.engine.session import Session
-from duckraft.engine.shards.binding import attached_sql
 
 _TABLES = {
     "sales": (

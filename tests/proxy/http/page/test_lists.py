@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from duckraft.engine.admin.sharding import ShardInfo
-from duckraft.engine.services.subscriptions import SubscriptionStatus
+from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
 from duckraft.proxy.http.page.lists import configuration, subscriptions, tables
 from duckraft.proxy.http.page.wording import duration
 from duckraft.proxy.http.snapshot import Record, Snapshot

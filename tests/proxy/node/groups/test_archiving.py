@@ -10,16 +10,16 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import archiver
 from duckraft.engine.backup.archiver import Status
 from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import LogClock, now_us
 from duckraft.proxy.node.groups import archiving
 from duckraft.proxy.node.groups.archiving import GroupArchiving, Wish, tell_group, turn_off
-from tests.engine.coordination.patience import until
+from tests.engine.consensus.coordination.patience import until
 
 
 @dataclass

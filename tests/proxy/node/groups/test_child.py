@@ -9,8 +9,7 @@ import pytest
 
 from duckraft.proxy.node.groups.child import Child
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
-
-from ..members import comes_true
+from tests.proxy.node.members import comes_true
 
 PROGRAM = """
 import signal, sys, time

@@ -11,18 +11,17 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.coordination.groups import GroupRecords
+from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.services.groups import GroupState
-from duckraft.engine.services.sessions import Client
+from duckraft.engine.gateway.services.groups import GroupState
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.types import Row
 from duckraft.proxy.node.groups import groups as module
 from duckraft.proxy.node.groups.groups import NodeGroups
 from duckraft.proxy.node.groups.upkeep import Home as Upkept
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
 from duckraft.shell.cluster.start import GROUP_PROGRAM
-
-from ..members import PATIENCE_S, Nodes, comes_true
+from tests.proxy.node.members import PATIENCE_S, Nodes, comes_true
 
 ADA = Client("ada", "postgres", "127.0.0.1:9", "psql", identity="ada 2")
 

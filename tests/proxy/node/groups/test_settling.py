@@ -6,13 +6,13 @@ from functools import partial
 
 import pytest
 
+from duckraft.engine.cluster.distributed.connections import step_requests
+from duckraft.engine.cluster.distributed.transactions import two_phase_commit
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.running.distributed.connections import step_requests
-from duckraft.engine.running.distributed.transactions import two_phase_commit
 from duckraft.proxy.node.groups import settling
+from tests.engine.cluster.distributed.bank import bank, transfer
+from tests.engine.executor.support import until
 from tests.engine.gateway.support import rows
-from tests.engine.running.distributed.bank import bank, transfer
-from tests.engine.running.support import until
 
 
 def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest.MonkeyPatch) -> None:

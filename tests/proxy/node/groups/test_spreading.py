@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.coordination.groups import Group, GroupRecords
-from duckraft.engine.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
+from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.proxy.node.groups import spreading
 from duckraft.proxy.node.groups.spreading import Spreading, begin_spreading
 

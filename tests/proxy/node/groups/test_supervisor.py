@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.coordination.groups import GroupRecords, KnownGroups
-from duckraft.engine.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.groups import GroupRecords, KnownGroups
+from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.proxy.node.groups.supervisor import Supervisor
 from duckraft.proxy.node.links.identity import NodeIdentity
 from duckraft.proxy.node.options import MemberOptions, NodeOptions

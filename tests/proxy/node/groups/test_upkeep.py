@@ -8,9 +8,9 @@ from typing import cast
 
 import pytest
 
-from duckraft.engine.coordination.groups import Group, GroupRecords
-from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.groups import upkeep
 from duckraft.proxy.node.groups.guest import Guest

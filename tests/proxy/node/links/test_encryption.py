@@ -12,8 +12,8 @@ import uvloop
 
 from duckraft.proxy.node.links.encryption import Encryption, End
 from duckraft.proxy.node.links.identity import NodeTls
+from tests.proxy.certificates import make_certificate
 
-from ...certificates import make_certificate
 from .nodes import PATIENCE_S
 
 

@@ -26,8 +26,8 @@ from duckraft.proxy.node.links.link import Link
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
 from duckraft.proxy.server import Address
+from tests.proxy.certificates import make_certificate
 
-from ...certificates import make_certificate
 from .nodes import ANY_PORT, CREDENTIALS, PATIENCE_S, identity, linked, until
 
 Inbox = queue.SimpleQueue[tuple[int, bytes]]

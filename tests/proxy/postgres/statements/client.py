@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from duckraft.engine.errors import Error
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.types import Parameters
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import find

@@ -11,12 +11,12 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.pg_catalog.types import BYTEA
-from duckraft.engine.services.sessions import Client as Sender
+from duckraft.engine.gateway.services.sessions import Client as Sender
+from duckraft.engine.postgres.pg_catalog.types import BYTEA
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import copy_lines
 from duckraft.proxy.postgres.statements.copy_binary import SIGNATURE, TRAILER
-from tests.engine.running.distributed.in_process import InProcess
+from tests.engine.cluster.distributed.in_process import InProcess
 
 from .client import Client
 

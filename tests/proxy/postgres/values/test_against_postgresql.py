@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from duckraft.engine.pg_catalog.types import PgType, by_oid, pg_type
-from duckraft.engine.results.result import columns_of
+from duckraft.engine.gateway.results.result import columns_of
+from duckraft.engine.postgres.pg_catalog.types import PgType, by_oid, pg_type
 from duckraft.engine.storage import duck
 from duckraft.proxy.postgres.values import RowEncoder, wants_arrow
 from tests.proxy import postgresql

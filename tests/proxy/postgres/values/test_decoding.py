@@ -14,7 +14,7 @@ from hypothesis import example, given
 from hypothesis import strategies as some
 
 from duckraft.engine.errors import Error
-from duckraft.engine.pg_catalog import types
+from duckraft.engine.postgres.pg_catalog import types
 from duckraft.proxy.postgres.values import decode
 
 ALL_OIDS = [oid for oid in range(4000) if types.by_oid(oid) is not None]

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from duckraft.engine.pg_catalog import types
+from duckraft.engine.postgres.pg_catalog import types
 from duckraft.engine.types import Column
 from duckraft.proxy.postgres.values import RowEncoder, decode, moments
 from duckraft.proxy.postgres.values.arrays import (

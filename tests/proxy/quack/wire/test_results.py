@@ -12,7 +12,7 @@ from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.session import Session
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.proxy.quack import wire
-from tests.engine.running.distributed.both import opened
+from tests.engine.cluster.distributed.both import opened
 from tests.proxy.quack.wire.ways import ODD_VALUES, all_chunks, arrived, expected, read, sent
 
 ODD = ", ".join(f"{value} AS odd{at}" for at, value in enumerate(ODD_VALUES))

@@ -8,8 +8,8 @@ from functools import cache
 
 import pyarrow as pa
 
-from duckraft.engine.results.opening import Opening
-from duckraft.engine.results.result import Result
+from duckraft.engine.gateway.results.query_start import Opening
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.storage import duck
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.wire.chunks import ChunkReader

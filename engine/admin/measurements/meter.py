@@ -1,0 +1,83 @@
+"""What one node knows by itself, and tells the others: what its clients use, its disk, the trends that it has seen.
+
+Promises: what a node of another version tells and this one cannot read counts as not told.
+Leaves to others: bringing it to who asks (`Cluster.measured_elsewhere`), making one picture of it (`survey.py`).
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ...errors import Error
+from ...lazy import dataclass
+from ...sharding.rebalancing.trends import History
+from ...storage.value_codec import read_value, write_value
+from .uses import Use, Uses
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """Of one node. free_bytes, disk_bytes: None without a disk. trends: of the figures that it has surveyed."""
+
+    uses: Sequence[Use]
+    free_bytes: int | None
+    disk_bytes: int | None
+    trends: Mapping[str, float]
+
+
+class Meter:
+    """That of a database: `gateway.shared(Meter)`. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._lock = threading.Lock()
+        self._uses = Uses(gateway.catalog)
+        self._history = History()
+
+    def read(self) -> Reading:
+        """What there is to tell now."""
+        catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
+        with self._lock:
+            if self._uses.version != catalog.version:
+                self._uses = Uses(catalog)
+            uses = [use for sample in samples for use in self._uses.of(sample)]
+            return Reading(uses, *self._disk(), self._history.trends())
+
+    def note(self, figures: Mapping[str, float | None]) -> Mapping[str, float]:
+        """Remember what a survey has found, as `History.note` does. The trends with that."""
+        with self._lock:
+            self._history.note(time.monotonic(), figures)
+            return self._history.trends()
+
+    def _disk(self) -> tuple[int | None, int | None]:
+        if self._gateway.directory is not None:
+            with suppress(OSError):
+                found = os.statvfs(self._gateway.directory.path)
+                return found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize
+        return None, None
+
+
+def encode(reading: Reading) -> bytes:
+    """For another node."""
+    parts: list[bytes] = []
+    uses = [list(use) for use in reading.uses]
+    write_value(parts, [uses, reading.free_bytes, reading.disk_bytes, list(reading.trends.items())])
+    return b"".join(parts)
+
+
+def decode(told: bytes) -> Reading | None:
+    """What `encode` was given; None if that cannot be read. What later versions add at the ends is passed over."""
+    try:
+        uses, free_bytes, disk_bytes, trends, *_ = read_value(told, 0)[0]
+        return Reading([Use(*use[: len(Use._fields)]) for use in uses], free_bytes, disk_bytes, dict(trends))
+    except (Error, IndexError, TypeError, ValueError, struct.error):
+        return None

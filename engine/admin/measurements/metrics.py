@@ -1,0 +1,508 @@
+"""The metrics of a database besides those of its statements: sessions, transactions, shards, clients, replicas."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from ...catalog.alert_rules import Level
+from ...gateway.services.sessions import session_state
+from ...monitoring.metric import Metric, MetricKind, Readings, alone
+from ...transactions.compaction.service import Compactor
+from ...transactions.transaction import State
+from .group_replicas import GroupReplica, RecentReplicas
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ...gateway.results.cache import ResultCache
+    from ...gateway.services.backups import ArchiveStatus
+    from ...gateway.services.cluster import NodeState, ReplicaState
+    from ...gateway.services.groups import GroupState
+    from ...gateway.services.server import Listener
+    from ...gateway.services.standby import StandbyStatus
+    from ...gateway.services.subscriptions import SubscriptionStatus
+    from ...transactions.memtable import Memtable
+
+
+def _sessions(gateway: Gateway) -> Readings:
+    waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
+    states = Counter(session_state(one, waits=one.name in waiting) for one in gateway.sessions.members())
+    return [((state,), count) for state, count in states.items()]
+
+
+def _open_transactions(gateway: Gateway) -> Readings:
+    return alone(len(gateway.transactions.active))
+
+
+def _in_doubt(gateway: Gateway) -> Readings:
+    return alone(sum(one.state is State.IN_DOUBT for one in list(gateway.transactions.active.values())))
+
+
+def _transactions(gateway: Gateway) -> Readings:
+    return [((outcome,), count) for outcome, count in gateway.transactions.outcomes.items()]
+
+
+def _locks(gateway: Gateway) -> Readings:
+    lines = gateway.transactions.locks.snapshot()
+    held = sum(line.granted for line in lines)
+    return [(("held",), held), (("waited for",), len(lines) - held)]
+
+
+def _sizes(gateway: Gateway, size_of: Callable[..., int]) -> dict[int, int]:
+    """What all tables have on each shard of the database."""
+    sizes = dict.fromkeys((shard.number for shard in gateway.catalog.shards), 0)
+    for table in gateway.catalog.ready_tables():
+        for number, place in enumerate(table.placements):
+            sizes[place] = sizes.get(place, 0) + size_of(table, number)
+    return sizes
+
+
+def _shard_rows(gateway: Gateway) -> Readings:
+    return [((str(shard),), rows) for shard, rows in _sizes(gateway, gateway.statistics.rows).items()]
+
+
+def _shard_bytes(gateway: Gateway) -> Readings:
+    return [((str(shard),), size) for shard, size in _sizes(gateway, gateway.statistics.bytes).items()]
+
+
+def _skew(gateway: Gateway) -> Readings:
+    # A shard that all tables have left is no reason to call the others too full.
+    used = {
+        home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
+    }
+    sizes = [size for shard, size in _sizes(gateway, gateway.statistics.bytes).items() if shard in used]
+    return alone(max(sizes) * len(sizes) / sum(sizes)) if sum(sizes) else []
+
+
+def _of_listeners(figure: Callable[[Listener], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each protocol that the server speaks."""
+
+    def read(gateway: Gateway) -> Readings:
+        sums: Counter[str] = Counter()
+        for listener in () if gateway.server is None else gateway.server.listeners():
+            sums[listener.protocol] += int(figure(listener))
+        return [((protocol,), value) for protocol, value in sums.items()]
+
+    return read
+
+
+def _of_replicas(figure: Callable[[ReplicaState], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each replica, where it is known."""
+
+    def read(gateway: Gateway) -> Readings:
+        replicas = () if gateway.cluster is None else gateway.cluster.replicas()
+        found = [(replica.node, figure(replica)) for replica in replicas]
+        return [((node,), value) for node, value in found if value is not None]
+
+    return read
+
+
+def _of_nodes(figure: Callable[[NodeState], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each node."""
+
+    def read(gateway: Gateway) -> Readings:
+        nodes = () if gateway.cluster is None else gateway.cluster.nodes()
+        return [((node.name,), figure(node)) for node in nodes]
+
+    return read
+
+
+def _of_groups(figure: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each group of nodes."""
+
+    def read(gateway: Gateway) -> Readings:
+        groups = () if gateway.groups is None else gateway.groups.states()
+        return [((group.name,), figure(group)) for group in groups]
+
+    return read
+
+
+def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each replica of a group, where it is known."""
+
+    def read(gateway: Gateway) -> Readings:
+        found = [((one.group, one.node), figure(one)) for one in gateway.shared(RecentReplicas).read()]
+        return [(labels, value) for labels, value in found if value is not None]
+
+    return read
+
+
+def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of the archive, if there is one and this node sends to it."""
+
+    def read(gateway: Gateway) -> Readings:
+        status = gateway.backups.status() if gateway.catalog.archive.location else None
+        value = None if status is None or status.state == "standing by" else figure(status)
+        return [] if value is None else alone(value)
+
+    return read
+
+
+def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of a standby, on the node that follows the source."""
+
+    def read(gateway: Gateway) -> Readings:
+        is_primary = gateway.cluster is None or gateway.cluster.is_primary
+        status = gateway.standby.status() if gateway.standby is not None and is_primary else None
+        return [] if status is None else alone(figure(status))
+
+    return read
+
+
+def _of_subscriptions(figure: Callable[[SubscriptionStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each subscription, on the node that runs them."""
+
+    def read(gateway: Gateway) -> Readings:
+        has_some = gateway.catalog.subscriptions and gateway.makes_changes
+        statuses = gateway.subscriptions.statuses() if has_some else ()
+        return [((one.name,), value) for one in statuses if (value := figure(one)) is not None]
+
+    return read
+
+
+def _of_result_cache(figures: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
+    """Reads figures of the result cache, once it was given a size."""
+    return lambda gateway: [] if gateway.result_cache is None else figures(gateway.result_cache)
+
+
+def _memtables(gateway: Gateway) -> list[Memtable]:
+    return [store.memtable for store in list(gateway.transactions.stores.values())]
+
+
+def _backup_age_s(status: ArchiveStatus) -> float | None:
+    return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
+
+
+def _certificates(gateway: Gateway) -> Readings:
+    in_use = [one for some in list(gateway.certificates.values()) for one in some]
+    in_use.sort(key=lambda one: one.valid_until, reverse=True)
+    return list({(one.purpose,): one.valid_until.timestamp() - time.time() for one in in_use}.items())
+
+
+def _firing(gateway: Gateway) -> Readings:
+    from ...monitoring.alerts.states import State as StateOfAlert  # Late: no alerts, no states.
+
+    alerts = gateway.alerts.board.snapshot().entries.values()
+    firing = Counter(one.level for one in alerts if one.state.state is StateOfAlert.FIRING)
+    return [((level.value,), firing[level]) for level in Level]
+
+
+DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
+    Metric(
+        "duckraft_sessions",
+        MetricKind.GAUGE,
+        "Open sessions: `active`, `queued`, `waiting`, `idle`, `idle in transaction`, `failed in transaction`.",
+        _sessions,
+        ("state",),
+    ),
+    Metric(
+        "duckraft_admission_scans",
+        MetricKind.GAUGE,
+        "Scans that are `running` or `queued` on this node.",
+        lambda gateway: list(zip([("running",), ("queued",)], gateway.admission.counts(), strict=True)),
+        ("state",),
+    ),
+    Metric(
+        "duckraft_admissions_total",
+        MetricKind.COUNTER,
+        "Scans whose start was `immediate` or `delayed`, or that were `canceled` in the queue or `rejected` by it.",
+        lambda gateway: [((outcome,), count) for outcome, count in gateway.admission.outcomes.items()],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_admission_wait_seconds_total",
+        MetricKind.COUNTER,
+        "Time that scans have spent in the admission queue.",
+        lambda gateway: alone(gateway.admission.waited_s),
+    ),
+    Metric(
+        "duckraft_open_transactions",
+        MetricKind.GAUGE,
+        "Open transactions.",
+        _open_transactions,
+    ),
+    Metric(
+        "duckraft_in_doubt_transactions",
+        MetricKind.GAUGE,
+        "Prepared transactions whose outcome is unknown.",
+        _in_doubt,
+    ),
+    Metric(
+        "duckraft_transactions_total",
+        MetricKind.COUNTER,
+        "Finished transactions, including autocommit: `committed` or `rolled back`.",
+        _transactions,
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_duckdb_failures_total",
+        MetricKind.COUNTER,
+        "Failures of DuckDB that made the database restart it.",
+        lambda gateway: [((), gateway.transactions.supervisor.generation)],
+    ),
+    Metric("duckraft_locks", MetricKind.GAUGE, "Locks that are `held` or `waited for`.", _locks, ("state",)),
+    Metric(
+        "duckraft_row_cache_lookups_total",
+        MetricKind.COUNTER,
+        "Row cache lookups: `hit` or `miss`.",
+        lambda gateway: [
+            (("hit",), sum(one.cache.hits for one in _memtables(gateway))),
+            (("miss",), sum(one.cache.misses for one in _memtables(gateway))),
+        ],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_row_cache_bytes",
+        MetricKind.GAUGE,
+        "Estimated memory used by the row cache.",
+        lambda gateway: alone(sum(one.cache.size_bytes for one in _memtables(gateway))),
+    ),
+    Metric(
+        "duckraft_memtable_flushes_total",
+        MetricKind.COUNTER,
+        "Batches of committed point writes given to DuckDB.",
+        lambda gateway: alone(sum(one.flushes for one in _memtables(gateway))),
+    ),
+    Metric(
+        "duckraft_compaction_rounds_total",
+        MetricKind.COUNTER,
+        "Compactions of a shard: `done`, `yielded` (to a long transaction, a backup or resharding), or `failed`.",
+        lambda gateway: [((one,), count) for one, count in gateway.shared(Compactor).rounds.items()],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_compaction_rows_total",
+        MetricKind.COUNTER,
+        "Live rows that compaction has rewritten.",
+        lambda gateway: alone(gateway.shared(Compactor).moved_rows),
+    ),
+    Metric(
+        "duckraft_compaction_seconds_total",
+        MetricKind.COUNTER,
+        "Time spent in steps of compaction, including their checkpoints.",
+        lambda gateway: alone(gateway.shared(Compactor).busy_s),
+    ),
+    Metric(
+        "duckraft_result_cache_queries_total",
+        MetricKind.COUNTER,
+        "Result cache lookups: `hit`, `miss`, or `bypass` (not cacheable).",
+        _of_result_cache(lambda cache: [((one,), count) for one, count in list(cache.outcomes.items())]),
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_result_cache_bytes",
+        MetricKind.GAUGE,
+        "Memory used by the result cache.",
+        _of_result_cache(lambda cache: alone(cache.used_bytes)),
+    ),
+    Metric(
+        "duckraft_result_cache_evictions_total",
+        MetricKind.COUNTER,
+        "Result cache evictions.",
+        _of_result_cache(lambda cache: alone(cache.evictions)),
+    ),
+    Metric(
+        "duckraft_firing_alerts",
+        MetricKind.GAUGE,
+        "Firing alerts: `info`, `warning`, `error`, `critical`.",
+        _firing,
+        ("level",),
+    ),
+    Metric(
+        "duckraft_archive_lag_seconds",
+        MetricKind.GAUGE,
+        "Age of the oldest unarchived commit.",
+        _of_archive(lambda status: status.lag_s),
+    ),
+    Metric(
+        "duckraft_archive_waiting_bytes",
+        MetricKind.GAUGE,
+        "Size of the WAL waiting to be archived.",
+        _of_archive(lambda status: status.waiting_bytes),
+    ),
+    Metric(
+        "duckraft_archive_failing",
+        MetricKind.GAUGE,
+        "1 while archiving fails, else 0.",
+        _of_archive(lambda status: status.state == "failing"),
+    ),
+    Metric(
+        "duckraft_archive_gaps",
+        MetricKind.GAUGE,
+        "Gaps in the archived WAL since the latest base backup.",
+        _of_archive(lambda status: status.gaps),
+    ),
+    Metric(
+        "duckraft_backup_age_seconds",
+        MetricKind.GAUGE,
+        "Age of the latest base backup.",
+        _of_archive(_backup_age_s),
+    ),
+    Metric(
+        "duckraft_standby_lag_seconds",
+        MetricKind.GAUGE,
+        "Replay lag of a standby.",
+        _of_standby(lambda status: status.lag_s),
+    ),
+    Metric(
+        "duckraft_standby_failing",
+        MetricKind.GAUGE,
+        "1 while standby replay fails, else 0.",
+        _of_standby(lambda status: status.trouble is not None),
+    ),
+    Metric(
+        "duckraft_subscription_lag_seconds",
+        MetricKind.GAUGE,
+        "Lag of a subscription behind its publisher.",
+        _of_subscriptions(lambda status: status.lag_s),
+        ("subscription",),
+    ),
+    Metric(
+        "duckraft_subscription_retained_bytes",
+        MetricKind.GAUGE,
+        "WAL that the publisher retains for a subscription.",
+        _of_subscriptions(lambda status: status.retained_bytes),
+        ("subscription",),
+    ),
+    Metric(
+        "duckraft_subscription_failing",
+        MetricKind.GAUGE,
+        "1 while a subscription is retrying or has stopped, else 0.",
+        _of_subscriptions(lambda status: status.state in ("retrying", "stopped")),
+        ("subscription",),
+    ),
+    Metric(
+        "duckraft_certificate_left_seconds",
+        MetricKind.GAUGE,
+        "Time until the earliest certificate expiry, by purpose.",
+        _certificates,
+        ("purpose",),
+    ),
+    Metric(
+        "duckraft_shard_rows",
+        MetricKind.GAUGE,
+        "Estimated rows per shard; −1 is the reference shard.",
+        _shard_rows,
+        ("shard",),
+    ),
+    Metric(
+        "duckraft_shard_bytes",
+        MetricKind.GAUGE,
+        "Estimated uncompressed size per shard.",
+        _shard_bytes,
+        ("shard",),
+    ),
+    Metric(
+        "duckraft_shard_skew_ratio",
+        MetricKind.GAUGE,
+        "Size of the largest shard, divided by the mean.",
+        _skew,
+    ),
+    Metric(
+        "duckraft_open_connections",
+        MetricKind.GAUGE,
+        "Open client connections.",
+        _of_listeners(lambda listener: listener.connections),
+        ("protocol",),
+    ),
+    Metric(
+        "duckraft_connections_total",
+        MetricKind.COUNTER,
+        "Total client connections.",
+        _of_listeners(lambda listener: listener.accepted),
+        ("protocol",),
+    ),
+    Metric(
+        "duckraft_refused_connections_total",
+        MetricKind.COUNTER,
+        "Connections rejected: too many clients or a failed login.",
+        _of_listeners(lambda listener: listener.refused),
+        ("protocol",),
+    ),
+    Metric(
+        "duckraft_received_bytes_total",
+        MetricKind.COUNTER,
+        "Data received from clients.",
+        _of_listeners(lambda listener: listener.received_bytes),
+        ("protocol",),
+    ),
+    Metric(
+        "duckraft_sent_bytes_total",
+        MetricKind.COUNTER,
+        "Data sent to clients.",
+        _of_listeners(lambda listener: listener.sent_bytes),
+        ("protocol",),
+    ),
+    Metric(
+        "duckraft_replica_lag_seconds",
+        MetricKind.GAUGE,
+        "Replication lag in seconds.",
+        _of_replicas(lambda replica: replica.lag_s),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_replica_lag_bytes",
+        MetricKind.GAUGE,
+        "Replication lag in bytes.",
+        _of_replicas(lambda replica: replica.lag_bytes),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_replica_in_sync",
+        MetricKind.GAUGE,
+        "1 if a replica is in sync, else 0.",
+        _of_replicas(lambda replica: replica.in_sync),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_node_up",
+        MetricKind.GAUGE,
+        "1 if a node is reachable from this one, else 0.",
+        _of_nodes(lambda node: node.is_present),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_node_health_ratio",
+        MetricKind.GAUGE,
+        "Node health, from 0 to 1.",
+        _of_nodes(lambda node: node.health / 100),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_node_is_primary",
+        MetricKind.GAUGE,
+        "1 for the primary, else 0.",
+        _of_nodes(lambda node: node.is_primary),
+        ("node",),
+    ),
+    Metric(
+        "duckraft_group_has_primary",
+        MetricKind.GAUGE,
+        "1 if a replication group has a primary, else 0.",
+        _of_groups(lambda group: group.primary is not None),
+        ("group",),
+    ),
+    Metric(
+        "duckraft_group_missing_replicas",
+        MetricKind.GAUGE,
+        "Unreachable nodes of a group.",
+        _of_groups(lambda group: len(group.nodes) - len(group.present)),
+        ("group",),
+    ),
+    Metric(
+        "duckraft_group_replica_lag_seconds",
+        MetricKind.GAUGE,
+        "Replication lag of a group replica.",
+        _of_group_replicas(lambda replica: replica.lag_s),
+        ("group", "node"),
+    ),
+    Metric(
+        "duckraft_group_replica_health_ratio",
+        MetricKind.GAUGE,
+        "Health of a group replica, from 0 to 1; low disk space reduces it.",
+        _of_group_replicas(lambda replica: None if replica.health is None else replica.health / 100),
+        ("group", "node"),
+    ),
+)

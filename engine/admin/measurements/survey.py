@@ -1,0 +1,266 @@
+"""One picture of the database, for the rules of `balancing`: what all nodes have measured, and the sizes of all shards.
+
+Promises: any node can make it. It takes two seconds for nodes and two for groups at most; who does not answer has no
+figures, and such a group counts as one without a primary. Trends are those of the primary, which surveys regularly;
+without a cluster, those of the surveys so far.
+Leaves to others: what follows from it (`sharding/rebalancing/rules.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog import model
+from ...catalog.colocation import colocated
+from ...consensus.coordination.cluster_settings import replicas_of, size_bytes, with_defaults
+from ...errors import Error
+from ...gateway.services.group_queries import ask_groups
+from ...gateway.shards.definitions import linked_tables, row_counts
+from ...lazy import dataclass
+from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
+from ...types import quote_identifier
+from .loads import loaded_shards
+from .meter import Meter, Reading, decode
+from .uses import Use
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+Name = tuple[str, str]
+
+_ASK_S = 2.0
+_PLAIN = re.compile(r"(?!(?:check|nowait|if)$)[a-z_]\w*", re.ASCII | re.IGNORECASE)
+"""Names that statements about shards take without quotes."""
+_SIZES = """
+    SELECT lower(table_schema), lower(table_name), system.main.sum(bytes)::BIGINT FROM duckraft.shards GROUP BY ALL
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """state: for the rules. tables: each by itself, without those that are co-located, by schema and name."""
+
+    state: State
+    tables: Mapping[Name, Table]
+
+
+@dataclass(frozen=True, slots=True)
+class _Placed:
+    """A table. groups: of each part of its strategy; none if all nodes have it."""
+
+    table: model.Table
+    groups: tuple[str, ...] = ()
+
+    def is_beside(self, other: _Placed) -> bool:
+        return self.groups == other.groups and colocated(self.table, other.table)
+
+
+def survey(gateway: Gateway) -> Survey:
+    """Measure now. Raises errors.Error."""
+    readings = _readings(gateway)
+    told = ask_groups(
+        gateway.groups, () if gateway.groups is None else gateway.groups.names(), _SIZES, _ASK_S
+    )
+    sizes = {(group, (schema, name)): size for group, rows in told.items() for schema, name, size in rows}
+    uses: dict[Name, list[Use]] = defaultdict(list)
+    for reading in readings.values():
+        for use in reading.uses:
+            uses[use.schema, use.table].append(use)
+    bound = _bound_to_all_nodes(gateway) if told else ()
+    families = [_measured(gateway, family, uses, sizes, bound) for family in _families(gateway.catalog)]
+    alone = {
+        (one.table.schema, one.table.name): table
+        for family, tables, _ in families
+        for one, table in zip(family, tables, strict=True)
+    }
+    groups = tuple(_groups(gateway, told))
+    state = State(_limits(gateway), (), groups, tuple(together for *_, together in families))
+    state = replace(state, nodes=tuple(_nodes(gateway, state, readings)))
+    return _with_trends(gateway, Survey(state, dict(sorted(alone.items()))), readings)
+
+
+def _limits(gateway: Gateway) -> Limits:
+    values = with_defaults({}) if gateway.cluster is None else gateway.cluster.configuration()
+    return Limits(
+        size_bytes(values["shard_size_limit"]),
+        int(values["shard_load_limit"]),
+        replicas_of(values["replicas"]),
+    )
+
+
+def _readings(gateway: Gateway) -> dict[str, Reading]:
+    """By node, of those that tell."""
+    cluster, own = gateway.cluster, gateway.shared(Meter).read()
+    if cluster is None:
+        return {model.LOCAL_NODE: own}
+    told = {node: decode(one) for node, one in cluster.measured_elsewhere(_ASK_S).items()}
+    return {cluster.node: own, **{node: reading for node, reading in told.items() if reading is not None}}
+
+
+def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
+    """The tables with keys over shards, or that some refer to: in groups, each check would cross nodes."""
+    kept = (
+        (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
+    )
+    unique = (table.key for table in gateway.catalog.listed_tables() if table.declared_global_keys)
+    with gateway.asking(about_rows=False) as connection:
+        return linked_tables(connection).union(*kept, unique)
+
+
+def _families(catalog: model.Catalog) -> list[list[_Placed]]:
+    """All tables; those that are co-located together."""
+    placed = [*map(_Placed, catalog.ready_tables())]
+    placed += [_Placed(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
+    families: dict[tuple[object, ...], list[list[_Placed]]] = defaultdict(list)
+    for one in placed:
+        alike = families[one.table.strategy.kind, one.table.placements, one.groups]
+        family = next((family for family in alike if one.table.shard_key and one.is_beside(family[0])), None)
+        if family is None:
+            alike.append([one])
+        else:
+            family.append(one)
+    return [family for alike in families.values() for family in alike]
+
+
+def _measured(
+    gateway: Gateway,
+    family: list[_Placed],
+    uses: Mapping[Name, Sequence[Use]],
+    sizes: Mapping[tuple[str, Name], int],
+    bound: Collection[Name],
+) -> tuple[list[_Placed], list[Table], Table]:
+    """Tables that are co-located: each by itself, and all as one."""
+    tables: list[Table] = []
+    for one in family:
+        groups = list(dict.fromkeys(one.groups))
+        held = [sizes.get((group, one.table.key), 0) for group in groups] or _sizes_here(gateway, one.table)
+        shards = [
+            replace(shard, group=groups[shard.number] if groups else HOME, bytes=size)
+            for shard, size in zip(_loaded(one, uses.get(one.table.key, ())), held, strict=True)
+        ]
+        is_changing = any(one.table.key in task.names for task in gateway.catalog.resharding.unfinished)
+        is_pinned = one.table.is_pinned or one.table.key in bound
+        tables.append(
+            Table(_written(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
+        )
+    if len(tables) == 1:
+        return family, tables, tables[0]
+    loaded = _loaded(family[0], [use for one in family for use in uses.get(one.table.key, ())])
+    shards = [
+        replace(shard, group=first.group, bytes=sum(table.shards[shard.number].bytes for table in tables))
+        for shard, first in zip(loaded, tables[0].shards, strict=True)
+    ]
+    together = replace(
+        tables[0],
+        shards=tuple(shards),
+        is_pinned=any(table.is_pinned for table in tables),
+        is_changing=any(table.is_changing for table in tables),
+        beside=tuple(table.name for table in tables[1:]),
+    )
+    return family, tables, together
+
+
+def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
+    """Of the shards of a table of this database; nothing if it has been dropped or changed meanwhile.
+
+    The rows are counted: DuckDB's estimates still have those that a split has taken away.
+    """
+    try:
+        with gateway.estimating() as connection:
+            return [gateway.statistics.bytes_of(table, rows) for rows in row_counts(connection, table)]
+    except Error:
+        if gateway.catalog.tables.get(table.key) is table:
+            raise
+        return [0] * table.strategy.shard_count
+
+
+def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:
+    strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
+    if one.table.is_reference and groups:  # Each has a copy.
+        reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
+        return [Shard(at, reads=reads / len(groups), writes=writes) for at in range(len(groups))]
+    numbers = [groups.index(group) for group in one.groups] or range(strategy.shard_count)
+    return loaded_shards(strategy, numbers, uses)
+
+
+def _written(table: model.Table) -> str:
+    """Its name in a statement."""
+    parts = (table.name,) if table.schema.lower() == "main" else (table.schema, table.name)
+    return ".".join(part if _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
+
+
+def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
+    for one in () if gateway.groups is None else gateway.groups.states():
+        yield Group(
+            one.name, one.nodes, one.primary if one.name in answered else None, one.present, one.is_formed
+        )
+
+
+def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> Iterator[Node]:
+    """A group's load is on its primary. Tables that all have are written at the primary, and read where clients are."""
+    members = [] if gateway.cluster is None else gateway.cluster.nodes()
+    nodes = [Node(one.name, one.zone, one.state == "draining", one.is_present) for one in members]
+    grouped, primary = gateway.catalog.grouped, _primary(gateway)
+    at_home = {
+        node: [use for use in reading.uses if (use.schema, use.table) not in grouped]
+        for node, reading in readings.items()
+    }
+    for node in nodes or [Node(model.LOCAL_NODE)]:
+        led = [
+            shard for one in state.groups if one.primary == node.name for shard in state.shards_in(one.name)
+        ]
+        reads = sum(use.rate for use in at_home.get(node.name, ()) if not use.is_write)
+        writes = sum(
+            use.rate for uses in at_home.values() for use in uses if use.is_write and node.name == primary
+        )
+        reading = readings.get(node.name)
+        yield replace(
+            node,
+            reads=reads + sum(shard.reads for shard in led),
+            writes=writes + sum(shard.writes for shard in led),
+            free_bytes=None if reading is None else reading.free_bytes,
+            disk_bytes=None if reading is None else reading.disk_bytes,
+        )
+
+
+def _primary(gateway: Gateway) -> str | None:
+    if gateway.cluster is None:
+        return model.LOCAL_NODE
+    return next((node.name for node in gateway.cluster.nodes() if node.is_primary), None)
+
+
+def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading]) -> Survey:
+    """Note the figures, and add their trends."""
+    state = found.state
+    silent = {group.name for group in state.groups if group.primary is None}
+    figures: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
+    for table in (*state.tables, *found.tables.values()):
+        for shard in table.shards:
+            figures[f"bytes {_figure(table, shard)}"] = None if shard.group in silent else shard.bytes
+            figures[f"load {_figure(table, shard)}"] = shard.load
+    trends = gateway.shared(Meter).note(figures)
+    primary = _primary(gateway) or ""
+    if gateway.cluster is not None and primary != gateway.cluster.node and primary in readings:
+        trends = readings[primary].trends
+
+    def trended(table: Table) -> Table:
+        shards = (
+            replace(shard, bytes_trend=trends.get(f"bytes {name}"), load_trend=trends.get(f"load {name}"))
+            for shard in table.shards
+            for name in [_figure(table, shard)]
+        )
+        return replace(table, shards=tuple(shards))
+
+    nodes = tuple(replace(node, free_trend=trends.get(f"free {node.name}")) for node in state.nodes)
+    state = replace(state, nodes=nodes, tables=tuple(map(trended, state.tables)))
+    return Survey(state, {name: trended(table) for name, table in found.tables.items()})
+
+
+def _figure(table: Table, shard: Shard) -> str:
+    """What the figures of a shard are remembered by. They begin anew when it is cut otherwise."""
+    place = shard.group if shard.group != HOME else shard.number
+    return f"{table.name}+{len(table.beside)} {place} {shard.parts}/{len(table.shards)}"

@@ -1,0 +1,176 @@
+"""Which tables, shards and keys the statements of a sample have used.
+
+Promises: a shape of statements is parsed once for each version of the catalog. What is not understood is left out, or
+counts for all shards of its table: nothing here fails for a text. Tables behind views and EXECUTE are not seen.
+Leaves to others: taking the sample (`monitoring/samples.py`), adding up (`survey.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import islice, product
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from ...catalog.model import Catalog, Table
+from ...errors import Error
+from ...lazy import dataclass
+from ...monitoring.samples import Sample
+from ...parser.classify import StatementKind, classify
+from ...parser.fingerprint import fingerprint, number_parameters, with_literals
+from ...parser.target import name_of_target
+from ...planner.analysis import TableRef, analyse
+from ...planner.comparison import Comparison, Constant, Operator, constant_of
+from ...planner.conditions import collect
+from ...sharding import Interval, OneOf, Predicate, Value
+
+_SHAPES_MOST = 1024
+_KEYS_MOST = 8
+"""Of one statement: the first stand for the others."""
+_CHANGES = frozenset(
+    {
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.COPY_FROM,
+    }
+)
+_READS = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
+
+
+class Use(NamedTuple):
+    """What a statement has asked of a table, which is named as the catalog keeps it. rate, age_s: as of a `Sample`.
+
+    key: a shard key that it has named, or at which its interval begins; else parts: those of the table's strategy that
+    it has needed, None for all.
+    """
+
+    schema: str
+    table: str
+    is_write: bool
+    rate: float
+    age_s: float
+    key: Sequence[Value] | None = None
+    parts: Sequence[int] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Mention:
+    """A table in a shape of statements. rows: the conditions on its key, for each row of VALUES or once."""
+
+    table: Table
+    is_write: bool
+    rows: tuple[tuple[Comparison, ...], ...] = ((),)
+
+
+class Uses:
+    """Finds them for one catalog. One thread at a time."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self.version = catalog.version
+        self._catalog = replace(catalog, tables={table.key: table for table in catalog.listed_tables()})
+        self._shapes: dict[str, Sequence[_Mention]] = {}
+
+    def of(self, sample: Sample) -> list[Use]:
+        """Those of one statement."""
+        shape, literals = fingerprint(sample.statement) or (sample.statement, None)
+        mentions = self._shapes.get(shape)
+        if mentions is None:
+            if len(self._shapes) >= _SHAPES_MOST:
+                self._shapes.clear()
+            mentions = self._shapes[shape] = self._mentions(shape, literals)
+        return [use for mention in mentions for use in _uses(mention, sample, literals)]
+
+    def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
+        text = shape
+        if literals is not None:  # Each says which one it is.
+            text = with_literals(
+                shape, [f"'{at}'" if one[0] == "'" else str(at) for at, one in enumerate(literals)]
+            )
+        with suppress(Error, RecursionError):
+            kind = classify(text).kind
+            if kind not in _CHANGES | _READS:
+                return []
+            name = name_of_target(text) if kind in _CHANGES else None
+            target = None if name is None else self._catalog.table(*("main", *name)[-2:])
+            analysis = (
+                None if kind is StatementKind.COPY_FROM else analyse(number_parameters(text), self._catalog)
+            )
+            if analysis is None:
+                return [] if target is None else [_Mention(target, is_write=True)]
+            comparisons = collect(analysis, lambda _: False).comparisons
+            written = next((ref for ref in analysis.refs if ref.table is target), None)
+            return [
+                _Mention(ref.table, ref is written, tuple(_with_slots(row, literals) for row in rows))
+                for ref in analysis.refs
+                for rows in [(_inserted(ref, analysis.root) if ref is written else []) or [comparisons[ref]]]
+            ]
+        return []
+
+
+def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
+    """The first rows of an INSERT of VALUES, as conditions that they meet."""
+    values = root.args.get("expression")
+    if not isinstance(root, exp.Insert) or not isinstance(values, exp.Values):
+        return []
+    listed = root.this.expressions if isinstance(root.this, exp.Schema) else ()
+    names = [column.name for column in listed or ref.table.columns]
+    return [
+        [
+            Comparison(name, Operator.IS_NOT_DISTINCT, (constant,), "")
+            for name, value in zip(names, row.expressions, strict=False)
+            if (constant := constant_of(value)) is not None
+        ]
+        for row in values.expressions[:_KEYS_MOST]
+    ]
+
+
+def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tuple[Comparison, ...]:
+    """Conditions whose literals are those of each statement of the shape."""
+
+    def placed(constant: Constant) -> Constant:
+        text = str(constant.literal)
+        return replace(constant, slot=int(text)) if literals and text.isdecimal() else constant
+
+    return tuple(replace(one, constants=tuple(map(placed, one.constants))) for one in row)
+
+
+def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> Iterator[Use]:
+    strategy = mention.table.strategy
+    use = Use(*mention.table.key, mention.is_write, sample.rate / len(mention.rows), sample.age_s)
+    for row in mention.rows:
+        predicates = {
+            column.name: [
+                predicate
+                for one in row
+                if one.column.lower() == column.name.lower()
+                and (predicate := one.predicate(column.type, sample.parameters, literals)) is not None
+            ]
+            for column in strategy.key
+        }
+        if not any(predicates.values()):
+            yield use
+            continue
+        parts = sorted(strategy.shards_for({name: some for name, some in predicates.items() if some}))
+        named = [
+            _named(some, is_in_one_range=strategy.kind == "range" and len(parts) == 1)
+            for some in predicates.values()
+        ]
+        keys = list(islice(product(*named), _KEYS_MOST))
+        yield from (use._replace(rate=use.rate / len(keys), key=key) for key in keys)
+        if not keys:
+            yield use._replace(parts=parts)
+
+
+def _named(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
+    """The values that conditions name of a column. A short interval loads the place at which it begins."""
+    for predicate in predicates:
+        if isinstance(predicate, OneOf):
+            return predicate.values
+    intervals = [one for one in predicates if isinstance(one, Interval)]
+    is_short = is_in_one_range and any(one.upper is not None for one in intervals)
+    return [one.lower for one in intervals if is_short and one.lower is not None][:1]

@@ -1,0 +1,127 @@
+"""`duckraft.users`, `duckraft.grants`, `duckraft.audit`: who there is, what they may do, what they have done."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _users(gateway: Gateway) -> Sequence[Row]:
+    roles = gateway.catalog.access.roles
+    return [
+        (
+            role.name,
+            role.login,
+            role.superuser,
+            role.verifier is not None,
+            role.connection_limit,
+            role.valid_until,
+            sorted(role.members_of),
+            sorted(role.system),
+            [f"{name}={value}" for name, value in sorted(role.settings.items())],
+            role.statement_limit_ms,
+            role.concurrency_limit,
+            None if role.priority is None else role.priority.name.lower(),
+        )
+        for _, role in sorted(roles.items())
+    ]
+
+
+def _grants(gateway: Gateway) -> Sequence[Row]:
+    """Rights on the system, rights on objects, owners: in this order, each by role and object."""
+    access = gateway.catalog.access
+    on_system = [
+        (role.name, right, "SYSTEM", None, None)
+        for _, role in sorted(access.roles.items())
+        for right in sorted(role.system)
+    ]
+    on_objects = [
+        (name, right, kind, schema, known)
+        for (kind, schema, known), granted in sorted(access.grants.items())
+        for name, rights in sorted(granted.items())
+        for right in sorted(rights)
+    ]
+    owned = [
+        (owner, "OWNER", kind, schema, known)
+        for (kind, schema, known), owner in sorted(access.owners.items())
+    ]
+    return on_system + on_objects + owned
+
+
+def _audit(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (
+            datetime.fromisoformat(entry["at"]),
+            entry["event"],
+            entry["user"] or None,
+            entry["protocol"] or None,
+            entry["address"] or None,
+            entry["application"] or None,
+            entry["session"] or None,
+            entry["statement"] or None,
+            entry["outcome"],
+        )
+        for entry in gateway.access.audit.entries()
+    ]
+
+
+TABLES = (
+    SystemTable(
+        "users",
+        "Users and roles.",
+        (
+            Shown("user_name", "VARCHAR", "role name"),
+            Shown("can_login", "BOOLEAN", "true for users"),
+            Shown("is_superuser", "BOOLEAN", "whether it is a superuser"),
+            Shown("has_password", "BOOLEAN", "whether a password is set"),
+            Shown("connection_limit", "BIGINT", "maximum sessions; `NULL`: no limit"),
+            Shown("valid_until", "TIMESTAMPTZ", "login expiry; `NULL`: never"),
+            Shown("member_of", "VARCHAR[]", "roles it inherits privileges from"),
+            Shown("system_rights", "VARCHAR[]", "privileges granted `ON SYSTEM`"),
+            Shown("settings", "VARCHAR[]", "session defaults, as `name=value`"),
+            Shown("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
+            Shown("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
+            Shown("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
+        ),
+        _users,
+    ),
+    SystemTable(
+        "grants",
+        "Privileges and ownership, one row per grant or owner.",
+        (
+            Shown("grantee", "VARCHAR", "role, or `public`"),
+            Shown("granted", "VARCHAR", "privilege, or `OWNER`"),
+            Shown(
+                "object_kind",
+                "VARCHAR",
+                "`SYSTEM`, `RELATION` (table, view, sequence), `SCHEMA`, `MACRO`, `TYPE`",
+            ),
+            Shown("object_schema", "VARCHAR", "object; `NULL` for `SYSTEM`"),
+            Shown("object_name", "VARCHAR", "object; `NULL` for `SYSTEM`"),
+        ),
+        _grants,
+    ),
+    SystemTable(
+        "audit",
+        "Recent audit log entries (admin statements, logins, denials), oldest first.",
+        (
+            Shown("happened_at", "TIMESTAMPTZ", "event time"),
+            Shown("event", "VARCHAR", "`statement`, `log-in` or `refused`"),
+            Shown("user_name", "VARCHAR", "user; `NULL` without users"),
+            Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `http`"),
+            Shown("address", "VARCHAR", "client address"),
+            Shown("application", "VARCHAR", "application name"),
+            Shown("session", "VARCHAR", "session ID"),
+            Shown("statement", "VARCHAR", "SQL text, with passwords masked"),
+            Shown("outcome", "VARCHAR", "SQLSTATE; `00000` for success"),
+        ),
+        _audit,
+    ),
+)

@@ -1,0 +1,207 @@
+"""`duckraft.transactions`, `duckraft.locks`, `duckraft.deadlocks`: what goes on in the database."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from ...consensus.coordination.locks import LeasedLock, held_locks
+from ...gateway.services.sessions import Member
+from ...transactions.deadlock import Deadlock, Wait
+from ...transactions.locks import LockInfo, Mode, Resource
+from ...transactions.transaction import State, Transaction
+from ...transactions.waiting import key_text, mode_text, resource_text
+from ...types import Row
+from .table import Shown, SystemTable, time_of
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _lock_rows(gateway: Gateway) -> list[Row]:
+    """The locks that are held or waited for, in the order of the queues."""
+    leased = {lock.name: lock for lock in held_locks(gateway.coordination)}
+    rows = [_lock_row(line, leased) for line in gateway.transactions.locks.snapshot()]
+    return rows + [_leased_row(lock) for lock in leased.values()]
+
+
+def _deadlock_rows(gateway: Gateway) -> list[Row]:
+    """The transactions of the last deadlocks, the last deadlock first."""
+    deadlocks = reversed(gateway.transactions.locks.deadlocks())
+    return [_deadlock_row(deadlock, wait) for deadlock in deadlocks for wait in deadlock.waits]
+
+
+def _transaction_rows(gateway: Gateway) -> list[Row]:
+    """Open transactions, the oldest first, then sessions that only read and have begun none."""
+    lines = gateway.transactions.locks.snapshot()
+    waits = {line.session: line for line in lines if not line.granted}
+    members = {member.name: member for member in gateway.sessions.members()}
+    known = sorted(gateway.transactions.active.values(), key=lambda one: one.id)
+    rows = [_transaction_row(one, members.get(one.session), waits.get(one.session)) for one in known]
+    busy = {one.session for one in known}
+    reading = [member for member in members.values() if member.is_running and member.name not in busy]
+    return rows + [_session_row(member, waits.get(member.name)) for member in reading]
+
+
+def _transaction_row(one: Transaction, member: Member | None, wait: LockInfo | None) -> Row:
+    statement = member.statement if member is not None else one.statement
+    return (
+        one.id,
+        one.session,
+        _state(one, member, wait),
+        one.isolation,
+        one.read_only,
+        time_of(one.started_at),
+        one.changed_shards,
+        *_wait(wait),
+        statement,
+    )
+
+
+def _session_row(member: Member, wait: LockInfo | None) -> Row:
+    state = _state(None, member, wait)
+    return (None, member.name, state, None, None, time_of(member.since), [], *_wait(wait), member.statement)
+
+
+def _state(one: Transaction | None, member: Member | None, wait: LockInfo | None) -> str:
+    if one is not None and one.state is not State.ACTIVE:
+        return one.state
+    if wait is not None:
+        return "waiting"
+    return "active" if member is not None and member.is_running else "idle"
+
+
+def _wait(line: LockInfo | None) -> tuple[str | None, list[str]]:
+    return (None, []) if line is None else (resource_text(line.resource), list(line.blockers))
+
+
+def _lock_row(line: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
+    """leased: the locks with a time to live, which are in the way of others with their names."""
+    kind, *name = line.resource
+    held = leased.get(str(name[0])) if kind == "advisory" and isinstance(name[0], str) else None
+    return (
+        line.owner,
+        line.session,
+        *_parts(line.resource),
+        mode_text(line.mode),
+        line.granted and held is None,
+        time_of(line.since),
+        [*line.blockers, *([] if held is None or not line.granted else [held.owner])],
+        None,
+    )
+
+
+def _leased_row(lock: LeasedLock) -> Row:
+    resource = _parts(("advisory", lock.name))
+    mode = mode_text(Mode.EXCLUSIVE)
+    return (lock.owner, lock.owner, *resource, mode, True, time_of(lock.since), [], lock.token)
+
+
+def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None, str | None]:
+    """What is locked: its kind, the table's schema and name, the shard, the key."""
+    match resource:
+        case ("rows", str(schema), str(table), int(shard)):
+            return "rows", schema, table, shard, None
+        case (("rows", str(schema), str(table), int(shard)), key):
+            return "key", schema, table, shard, key_text(key)
+        case ("batch", str(schema), str(table), int(shard), _):
+            return "batch", schema, table, shard, None
+        case ("keys" | "relation" as kind, str(schema), str(table)):
+            return str(kind), schema, table, None, None
+        case (("keys", str(schema), str(table)), (columns, *value)):
+            return "keys", schema, table, None, f"({columns})=({key_text(tuple(value))})"
+        case ("unique", str(schema), str(table), name):
+            return "unique", schema, table, None, str(name)
+        case (("unique", str(schema), str(table), name), value):
+            return "unique", schema, table, None, f"{name}=({key_text(value)})"
+        case ("advisory", *key):
+            return "advisory", None, None, None, ", ".join(map(str, key))
+        case (kind, *rest):
+            return str(kind), None, None, None, ", ".join(map(str, rest)) or None
+        case _:
+            return "", None, None, None, None
+
+
+def _deadlock_row(deadlock: Deadlock, wait: Wait) -> Row:
+    return (
+        time_of(deadlock.at),
+        wait.transaction,
+        wait.transaction == deadlock.victim,
+        resource_text(wait.resource),
+        mode_text(wait.mode),
+        wait.blocker,
+        wait.statement,
+    )
+
+
+TABLES = (
+    SystemTable(
+        "transactions",
+        "Open transactions and running queries.",
+        (
+            Shown(
+                "transaction",
+                "VARCHAR",
+                "transaction ID, ascending; `NULL` for a query without one",
+            ),
+            Shown(
+                "session",
+                "VARCHAR",
+                "session ID (`east: s7` in a replication group), or `prepared` and a name",
+            ),
+            Shown(
+                "state",
+                "VARCHAR",
+                "`active`, `waiting` for a lock, `idle`, `failed`, `committing`, `prepared`, `in doubt`",
+            ),
+            Shown("isolation", "VARCHAR", "isolation level"),
+            Shown("read_only", "BOOLEAN", "whether it is read-only"),
+            Shown("begun_at", "TIMESTAMPTZ", "start time"),
+            Shown("shards", "INTEGER[]", "database shards written"),
+            Shown("waits_for", "VARCHAR", "lock being awaited"),
+            Shown("blocked_by", "VARCHAR[]", "lock holders"),
+            Shown("statement", "VARCHAR", "current or last statement"),
+        ),
+        _transaction_rows,
+        in_groups=True,
+    ),
+    SystemTable(
+        "locks",
+        "Held and awaited locks.",
+        (
+            Shown("owner", "VARCHAR", "transaction, or session for session-level locks"),
+            Shown("session", "VARCHAR", "session ID (`east: s7` in a replication group)"),
+            Shown(
+                "kind",
+                "VARCHAR",
+                "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
+                "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
+            ),
+            Shown("table_schema", "VARCHAR", "locked table"),
+            Shown("table_name", "VARCHAR", "locked table"),
+            Shown("shard", "INTEGER", "database shard"),
+            Shown("key", "VARCHAR", "shard key or resource name"),
+            Shown("mode", "VARCHAR", "`EXCLUSIVE`, `SHARED` or an intention mode"),
+            Shown("granted", "BOOLEAN", "whether it is held"),
+            Shown("since", "TIMESTAMPTZ", "time granted or requested"),
+            Shown("blocked_by", "VARCHAR[]", "blocking owners"),
+            Shown("token", "BIGINT", "token of a lock with a TTL, which has no session"),
+        ),
+        _lock_rows,
+        in_groups=True,
+    ),
+    SystemTable(
+        "deadlocks",
+        "The last 64 deadlocks, one row per transaction in the cycle.",
+        (
+            Shown("happened_at", "TIMESTAMPTZ", "time resolved"),
+            Shown("transaction", "VARCHAR", "transaction ID"),
+            Shown("victim", "BOOLEAN", "whether it was rolled back"),
+            Shown("waited_for", "VARCHAR", "awaited lock and mode"),
+            Shown("mode", "VARCHAR", "awaited lock and mode"),
+            Shown("blocked_by", "VARCHAR", "lock holder"),
+            Shown("statement", "VARCHAR", "statement it was running"),
+        ),
+        _deadlock_rows,
+    ),
+)

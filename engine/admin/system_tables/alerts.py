@@ -1,0 +1,91 @@
+"""`duckraft.alerts`, `duckraft.alert_history`: the rules, how their alerts are, what was told of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...monitoring.alerts.states import VALUE, State
+from ...types import Row
+from .table import Shown, SystemTable, time_of
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+_WORST_FIRST = (State.FIRING, State.FAILING, State.PENDING, State.OK)
+
+
+def _alerts(gateway: Gateway) -> Sequence[Row]:
+    watch = gateway.alerts
+    watch.start()  # A program that embeds the database and never asks pays nothing.
+    rows: list[tuple[int, Row]] = []
+    for key, rule in watch.rules().items():
+        known, silenced_until = watch.board.state(key), watch.silenced_until(key)
+        row = (
+            rule.name,
+            rule.level.value,
+            None if known is None else known.state.value,
+            None if known is None else time_of(known.since),
+            None if known is None else known.value,
+            (known.message if known is not None else "") or rule.message.replace(VALUE, "…") or None,
+            rule.for_ms / 1000,
+            None if silenced_until is None else time_of(silenced_until),
+            rule.condition,
+        )
+        rows.append((len(_WORST_FIRST) if known is None else _WORST_FIRST.index(known.state), row))
+    return [row for _, row in sorted(rows, key=lambda ranked: ranked[0])]
+
+
+def _history(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (time_of(one.at), one.name, one.level.value, one.event.value, one.value, one.message)
+        for one in gateway.alerts.board.history()
+    ]
+
+
+TABLES = (
+    SystemTable(
+        "alerts",
+        "Alert rules and their states, firing alerts first.",
+        (
+            Shown("name", "VARCHAR", "rule name"),
+            Shown("level", "VARCHAR", "`info`, `warning`, `error` or `critical`"),
+            Shown(
+                "state",
+                "VARCHAR",
+                "`ok`, `pending` (not yet true for `for_s`), `firing`, `failing` (cannot be evaluated); "
+                "initially `NULL`",
+            ),
+            Shown("since", "TIMESTAMPTZ", "time of the last state change"),
+            Shown("value", "VARCHAR", "last value compared"),
+            Shown("message", "VARCHAR", "alert text or evaluation error"),
+            Shown("for_s", "DOUBLE", "how long the condition must be true"),
+            Shown(
+                "silenced_until",
+                "TIMESTAMPTZ",
+                "end of the silence",
+            ),
+            Shown("condition", "VARCHAR", "SQL condition"),
+        ),
+        _alerts,
+    ),
+    SystemTable(
+        "alert_history",
+        "Alerts sent, oldest first.",
+        (
+            Shown("happened_at", "TIMESTAMPTZ", "event time"),
+            Shown("name", "VARCHAR", "rule name"),
+            Shown("level", "VARCHAR", "level at the time"),
+            Shown(
+                "event",
+                "VARCHAR",
+                "`fired`, `resolved`, `failed` (cannot be evaluated), `test` (`TEST ALERT`) or `undelivered` "
+                "(webhook failed)",
+            ),
+            Shown("value", "VARCHAR", "value compared"),
+            Shown("message", "VARCHAR", "text sent"),
+        ),
+        _history,
+    ),
+)

@@ -1,0 +1,134 @@
+"""`duckraft.advice`, `duckraft.shard_load` and `duckraft.node_load`: what was measured, and what follows from it.
+
+Leaves to others: measuring (`measurements/survey.py`), the rules (`sharding/rebalancing/rules.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ..measurements.survey import Survey
+
+_DAY_S = 86_400
+
+
+def _survey(gateway: Gateway) -> Survey:
+    from ..measurements.survey import survey  # Late: it parses statements, and few programs ask.
+
+    return survey(gateway)
+
+
+def _advice(gateway: Gateway) -> Sequence[Row]:
+    from ...sharding.rebalancing.rules import advise
+
+    if gateway.cluster is not None and gateway.cluster.configuration()["balancing"] == "off":
+        return []
+    return [
+        (one.kind.value, one.about, one.what, one.why, one.statement or None, one.is_automatic)
+        for one in advise(_survey(gateway).state)
+    ]
+
+
+def _shard_load(gateway: Gateway) -> Sequence[Row]:
+    from ...sharding.rebalancing.keys import middle_key
+
+    found = _survey(gateway)
+    silent = {group.name for group in found.state.groups if group.primary is None}
+    return [
+        (
+            *name,
+            shard.number,
+            shard.group or None,
+            None if shard.group in silent else shard.bytes,
+            _daily(shard.bytes_trend),
+            round(shard.reads, 1),
+            round(shard.writes, 1),
+            middle_key(shard.keys) if table.kind == "range" else None,
+        )
+        for name, table in found.tables.items()
+        for shard in table.shards
+    ]
+
+
+def _node_load(gateway: Gateway) -> Sequence[Row]:
+    state = _survey(gateway).state
+    return [
+        (
+            node.name,
+            kept,
+            [group.name for group in state.groups if group.primary == node.name],
+            round(node.reads, 1),
+            round(node.writes, 1),
+            sum(map(state.bytes_in, ["", *kept])),
+            node.free_bytes,
+            _daily(node.free_trend),
+        )
+        for node in state.nodes
+        for kept in [[group.name for group in state.groups if node.name in group.nodes]]
+    ]
+
+
+def _daily(trend: float | None) -> int | None:
+    return None if trend is None else round(trend * _DAY_S)
+
+
+_RATES = (
+    Shown("reads_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
+    Shown("writes_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
+)
+
+TABLES = (
+    SystemTable(
+        "advice",
+        "Recommended shard splits and moves, and capacity forecasts, most urgent first.",
+        (
+            Shown(
+                "kind",
+                "VARCHAR",
+                "`leaving node`, `zones`, `uneven nodes`, `spare group`, `share of a group`, `busy shard`, "
+                "`large shard` or `forecast`",
+            ),
+            Shown("about", "VARCHAR", "node, group, table or shard"),
+            Shown("what", "VARCHAR", "recommended action"),
+            Shown("why", "VARCHAR", "reason"),
+            Shown("statement", "VARCHAR", "SQL for the action, if any"),
+            Shown("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it now"),
+        ),
+        _advice,
+    ),
+    SystemTable(
+        "shard_load",
+        "Size and cluster-wide load of each table shard.",
+        (
+            Shown("table_schema", "VARCHAR", "table"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("shard", "INTEGER", "shard number in the table"),
+            Shown("group_name", "VARCHAR", "replication group; `NULL` if on all nodes"),
+            Shown("bytes", "BIGINT", "as in `shards`"),
+            Shown("bytes_per_day", "BIGINT", "growth rate; `NULL` without a trend"),
+            *_RATES,
+            Shown("middle_key", "VARCHAR", "median accessed key, for `RANGE`"),
+        ),
+        _shard_load,
+    ),
+    SystemTable(
+        "node_load",
+        "Size and load of each node. A group's load is attributed to its primary.",
+        (
+            Shown("node", "VARCHAR", "node name"),
+            Shown("groups", "VARCHAR[]", "groups it hosts"),
+            Shown("primary_of", "VARCHAR[]", "groups it is the primary of"),
+            *_RATES,
+            Shown("bytes", "BIGINT", "total size of its shards, as in `shards`"),
+            Shown("free_bytes", "BIGINT", "free disk space"),
+            Shown("free_bytes_per_day", "BIGINT", "change in free space; `NULL` without a trend"),
+        ),
+        _node_load,
+    ),
+)

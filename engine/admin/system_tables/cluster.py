@@ -1,0 +1,274 @@
+"""`duckraft.nodes`, `duckraft.replicas` and their like: the cluster, as the node knows it that is asked.
+
+A database without a cluster is one node that is its own primary; there is nothing in the other tables then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.model import LOCAL_NODE
+from ...consensus.coordination.cluster_settings import SETTINGS
+from ...storage import duck
+from ...types import Row
+from ...version import __version__
+from ..measurements.group_replicas import group_replicas
+from ..measurements.machine import ailments_of_machine
+from .table import Shown, SystemTable, rounded, time_of
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ...gateway.services.cluster import NodeState
+
+
+def _nodes(gateway: Gateway) -> Sequence[Row]:
+    if gateway.cluster is None:
+        ailments = ailments_of_machine(gateway)
+        health = max(0, 100 - sum(cost for cost, _ in ailments))
+        why = ", ".join(what for _, what in ailments) or None
+        itself = (__version__, health, None, None, duck.VERSION, False, why)
+        return [(LOCAL_NODE, "primary", "up", False, None, None, *itself)]
+    return [
+        (
+            node.name,
+            "primary" if node.is_primary else "replica",
+            _status(node),
+            node.is_leader,
+            node.address,
+            node.zone or None,
+            node.version or None,
+            None if node.is_joining else node.health,
+            node.recovery,
+            rounded(node.clock_ahead_s),
+            node.duckdb or None,
+            node.state == "draining",
+            ", ".join(node.ailments) or None,
+        )
+        for node in gateway.cluster.nodes()
+    ]
+
+
+def _status(node: NodeState) -> str:
+    if node.is_joining:
+        return "joining"
+    if not node.is_present:
+        return "down"
+    return "draining" if node.state == "draining" else "up"
+
+
+def _replicas(gateway: Gateway) -> Sequence[Row]:
+    if gateway.cluster is None:
+        return []
+    return [
+        (
+            replica.node,
+            replica.role,
+            replica.is_present,
+            replica.in_sync,
+            replica.position,
+            replica.applied,
+            replica.lag_entries,
+            replica.lag_bytes,
+            rounded(replica.lag_s),
+        )
+        for replica in gateway.cluster.replicas()
+    ]
+
+
+def _replication(gateway: Gateway) -> Sequence[Row]:
+    """One row; without a primary, some of it is unknown."""
+    if gateway.cluster is None:
+        return []
+    replicas = gateway.cluster.replicas()
+    primary = next((one for one in replicas if one.role == "primary"), None)
+    without_primary_s = gateway.cluster.without_primary_s
+    others = [one for one in replicas if one is not primary]
+    return [
+        (
+            gateway.cluster.configuration()["replication_mode"],
+            None if primary is None else primary.node,
+            None if primary is None else primary.position,
+            len(others),
+            sum(one.in_sync for one in others),
+            _most([one.lag_entries for one in others]),
+            rounded(_most([one.lag_s for one in others])),
+            gateway.cluster.has_quorum and without_primary_s is None,
+            rounded(without_primary_s),
+        )
+    ]
+
+
+def _most(lags: Sequence[float | None]) -> float | None:
+    """The greatest; None if there is none, or one is unknown."""
+    known = [lag for lag in lags if lag is not None]
+    return max(known) if known and len(known) == len(lags) else None
+
+
+def _groups(gateway: Gateway) -> Sequence[Row]:
+    if gateway.groups is None:
+        return []
+    return [(one.name, one.nodes, one.primary, one.present) for one in gateway.groups.states()]
+
+
+def _events(gateway: Gateway) -> Sequence[Row]:
+    if gateway.cluster is None:
+        return []
+    return [(time_of(one.at), one.kind, one.node or None, one.message) for one in gateway.cluster.events()]
+
+
+def _settings(gateway: Gateway) -> Sequence[Row]:
+    if gateway.cluster is None:
+        return []
+    values = gateway.cluster.configuration()
+    return [
+        (one.name, one.shown(values[one.name]), one.default, one.takes, one.description)
+        for one in SETTINGS.values()
+    ]
+
+
+_NODE = (
+    Shown("node", "VARCHAR", "node name; `local` without a cluster"),
+    Shown("role", "VARCHAR", "`primary` or `replica`"),
+    Shown(
+        "status",
+        "VARCHAR",
+        "`up`, `draining` (see `DRAIN NODE`), `joining` (copying the database) or `down`",
+    ),
+    Shown(
+        "is_leader",
+        "BOOLEAN",
+        "whether it leads the coordination store (not always the primary)",
+    ),
+    Shown("address", "VARCHAR", "address for other nodes"),
+    Shown("zone", "VARCHAR", "zone, if configured"),
+    Shown("version", "VARCHAR", "duckraft version"),
+    Shown("health", "INTEGER", "0 (unusable) to 100; `NULL` while joining"),
+    Shown("recovery", "VARCHAR", "recovery strategy; see `ALTER NODE`"),
+    Shown("clock_ahead_s", "DOUBLE", "clock offset from the queried node"),
+    Shown("duckdb", "VARCHAR", "DuckDB version"),
+    Shown(
+        "is_drained",
+        "BOOLEAN",
+        "whether it is drained, and so may be down without an alert",
+    ),
+    Shown("ailments", "VARCHAR", "problems that lower its health, such as low disk space"),
+)
+
+TABLES = (
+    SystemTable("nodes", "Cluster nodes, by name.", _NODE, _nodes),
+    SystemTable(
+        "leader",
+        "The leader of the coordination store; empty if there is none, or with etcd.",
+        _NODE,
+        query="FROM memory.duckraft.nodes WHERE is_leader",
+        reads=("nodes",),
+    ),
+    SystemTable(
+        "primary",
+        "The primary node; empty if there is none.",
+        _NODE,
+        query="FROM memory.duckraft.nodes WHERE role = 'primary'",
+        reads=("nodes",),
+    ),
+    SystemTable(
+        "replicas",
+        "Replicas of the database, one per node; empty without a cluster.",
+        (
+            Shown("node", "VARCHAR", "node name"),
+            Shown(
+                "role",
+                "VARCHAR",
+                "`primary`, `replica`, `learner` (catching up, not yet voting) or `unknown`",
+            ),
+            Shown("is_present", "BOOLEAN", "whether the node is reachable"),
+            Shown("in_sync", "BOOLEAN", "whether commits wait for it when `replication_mode` is `sync`"),
+            Shown("position", "BIGINT", "last Raft log entry received"),
+            Shown("applied", "BIGINT", "last entry visible to reads; `NULL` if unknown"),
+            Shown("lag_entries", "BIGINT", "replication lag in log entries"),
+            Shown("lag_bytes", "BIGINT", "lag in bytes"),
+            Shown("lag_s", "DOUBLE", "age of the oldest missing entry"),
+        ),
+        _replicas,
+    ),
+    SystemTable(
+        "replication",
+        "Replication summary, one row; empty without a cluster.",
+        (
+            Shown("mode", "VARCHAR", "current `replication_mode`"),
+            Shown("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
+            Shown("position", "BIGINT", "last entry in the primary's Raft log"),
+            Shown("replicas", "BIGINT", "replica count"),
+            Shown("in_sync", "BIGINT", "replicas in sync"),
+            Shown("most_lag_entries", "BIGINT", "maximum replication lag; `NULL` if unknown"),
+            Shown("most_lag_s", "DOUBLE", "maximum replication lag; `NULL` if unknown"),
+            Shown(
+                "has_quorum",
+                "BOOLEAN",
+                "whether a majority of voters is reachable, has disk space and can elect a primary, as "
+                "writes require",
+            ),
+            Shown(
+                "without_primary_s",
+                "DOUBLE",
+                "time without a primary, once longer than an election",
+            ),
+        ),
+        _replication,
+    ),
+    SystemTable(
+        "groups",
+        "Replication groups, by name; see `CREATE REPLICATION GROUP`.",
+        (
+            Shown("group_name", "VARCHAR", "group name"),
+            Shown("nodes", "VARCHAR[]", "member nodes"),
+            Shown("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
+            Shown("present_nodes", "VARCHAR[]", "members that are reachable and have joined"),
+        ),
+        _groups,
+    ),
+    SystemTable(
+        "group_replicas",
+        "Replicas of each group that has a primary.",
+        (
+            Shown("group_name", "VARCHAR", "group name"),
+            Shown("node", "VARCHAR", "node name"),
+            Shown("role", "VARCHAR", "as in `replicas`"),
+            Shown("is_present", "BOOLEAN", "as in `replicas`"),
+            Shown("in_sync", "BOOLEAN", "as in `replicas`"),
+            Shown("lag_bytes", "BIGINT", "as in `replicas`"),
+            Shown("lag_s", "DOUBLE", "as in `replicas`"),
+            Shown("health", "INTEGER", "as in `nodes`"),
+            Shown("ailments", "VARCHAR", "as in `nodes`"),
+        ),
+        group_replicas,
+    ),
+    SystemTable(
+        "events",
+        "Cluster events, oldest first; empty without a cluster.",
+        (
+            Shown("happened_at", "TIMESTAMPTZ", "time seen by this node"),
+            Shown(
+                "event",
+                "VARCHAR",
+                "`primary` (elected or back), `no_primary` (none for a second), `joined`, `removed`, `lost`, "
+                "`present`, `unwell`, `well`",
+            ),
+            Shown("node", "VARCHAR", "affected node"),
+            Shown("message", "VARCHAR", "description"),
+        ),
+        _events,
+    ),
+    SystemTable(
+        "cluster_settings",
+        "Cluster-wide settings; empty without a cluster.",
+        (
+            Shown("name", "VARCHAR", "name for `SET CLUSTER`"),
+            Shown("value", "VARCHAR", "value, with secrets masked"),
+            Shown("default_value", "VARCHAR", "default"),
+            Shown("takes", "VARCHAR", "allowed values"),
+            Shown("description", "VARCHAR", "description"),
+        ),
+        _settings,
+    ),
+)

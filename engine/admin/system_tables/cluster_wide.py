@@ -1,0 +1,72 @@
+"""`duckraft.all_sessions` and its like: what a system table has on each node of the cluster.
+
+Promises: a node that does not answer in time has one row that says why; those of the others are there.
+Leaves to others: asking them (`Cluster.rows_elsewhere`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...catalog.model import LOCAL_NODE
+from ...errors import Error
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+PREFIX = "all_"
+
+OF_A_NODE = (
+    *("version", "databases", "state", "stats", "pools", "sessions", "transactions", "locks", "deadlocks"),
+    *("statements", "statements_window", "slow_queries", "metrics", "audit"),
+    *("events", "alerts", "alert_history", "archive", "certificates"),
+)
+"""The tables that tell something else on each node."""
+
+_TIMEOUT_S = 0.5
+"""Other system tables are not to be had meanwhile."""
+
+_WHERE = (
+    Shown("node", "VARCHAR", "reporting node"),
+    Shown("node_error", "VARCHAR", "why the node did not respond; its other columns are then empty"),
+)
+
+
+def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
+    """Those of all nodes. known: those of one."""
+    return [_table(known[name]) for name in OF_A_NODE]
+
+
+def _columns(table: SystemTable) -> tuple[Shown, ...]:
+    # An event is about a node, and seen by one.
+    return tuple(
+        replace(column, name="about_node") if column.name == "node" else column for column in table.columns
+    )
+
+
+def _table(here: SystemTable) -> SystemTable:
+    return SystemTable(
+        f"{PREFIX}{here.name}",
+        f"The rows of `duckraft.{here.name}` on all nodes.",
+        (*_WHERE, *_columns(here)),
+        partial(_rows, here),
+    )
+
+
+def _rows(here: SystemTable, gateway: Gateway) -> Sequence[Row]:
+    cluster, width = gateway.cluster, len(here.columns)
+    node = LOCAL_NODE if cluster is None else cluster.node
+    found: list[Row] = [(node, None, *row) for row in here.contents(gateway)]
+    elsewhere = {} if cluster is None else cluster.rows_elsewhere(here.name, _TIMEOUT_S)
+    for other, told in sorted(elsewhere.items()):
+        if isinstance(told, Error):
+            found.append((other, told.message, *[None] * width))
+        else:
+            # A node of another version may have more columns, or fewer.
+            found += [(other, None, *row[:width], *[None] * (width - len(row))) for row in told]
+    return found

@@ -1,0 +1,56 @@
+"""`duckraft.columns`: the columns of the tables, and which of them decide where a row lives."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (
+            table.schema,
+            table.name,
+            column.name,
+            position,
+            column.type,
+            _place(column.name, table.shard_key),
+            _place(column.name, table.primary_key),
+        )
+        for table in gateway.catalog.listed_tables()
+        for position, column in enumerate(table.columns, 1)
+    ]
+
+
+def _place(name: str, key: Sequence[str]) -> int | None:
+    """Where a column stands in a key, from 1; None if it is not part of it."""
+    folded = [one.lower() for one in key]
+    return folded.index(name.lower()) + 1 if name.lower() in folded else None
+
+
+TABLES = (
+    SystemTable(
+        "columns",
+        "Table columns, in order.",
+        (
+            Shown("table_schema", "VARCHAR", "table"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("column_name", "VARCHAR", "column"),
+            Shown("position", "INTEGER", "position in the table, from 1"),
+            Shown("column_type", "VARCHAR", "DuckDB type"),
+            Shown(
+                "shard_key_position",
+                "INTEGER",
+                "position in the key, from 1; otherwise `NULL`",
+            ),
+            Shown("primary_key_position", "INTEGER", "position in the key, from 1; otherwise `NULL`"),
+        ),
+        _rows,
+    ),
+)

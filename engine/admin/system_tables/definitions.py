@@ -1,0 +1,102 @@
+"""`duckraft.definitions`: the statements that make the database again, without its rows.
+
+Promises: run one after the other in an empty database they make everything that has a name and belongs to it, with its
+sharding and its comments; a sequence goes on where it is now.
+Leaves to others: the rows (`.dump` of the shell), all of it as files (`commands/files/export_database.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.table_options import set_clause
+from ...consensus.coordination.cluster_settings import replicas_of
+from ...gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
+from ...gateway.shards.names import user_table
+from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
+from ...parser.sort_keys import sort_clause
+from ...types import Row, quote_identifier
+from .grouped import clause_of
+from .shards import of_one_catalog
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_NAME = "duckraft_definitions"
+"""What the outline is attached as. Only who fills system tables makes one, and they are filled one at a time."""
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    return of_one_catalog(gateway, lambda: _definitions(gateway))
+
+
+def _definitions(gateway: Gateway) -> list[Row]:
+    with outline(gateway, _NAME) as made:
+        definitions = made.made + comments(gateway, made.connection)
+    texts = [(one, _statement(gateway, one)) for one in definitions]
+    texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
+    texts += _options(gateway)
+    texts += [(view, left_out(view)) for view in made.missing]
+    return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
+
+
+def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
+    """They come last, since a materialized view takes no rows."""
+    for key, options in sorted(gateway.catalog.options.items()):
+        if (table := gateway.catalog.listed_table(*key)) is not None:
+            sql = f"ALTER TABLE {user_table(table)} {set_clause(options.settings)};"
+            yield Definition("options", table.schema, table.name, sql), sql
+        elif options.is_incremental:
+            sql = f"ALTER VIEW {'.'.join(map(quote_identifier, key))} {set_clause(options.settings)};"
+            yield Definition("options", *key, sql), sql
+
+
+def _statement(gateway: Gateway, definition: Definition) -> str:
+    """Its text, with a semicolon; that of a table says how it is sharded, and which types were declared."""
+    table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
+    listed = gateway.find_listed((definition.schema, definition.name))
+    # A distributed table of an earlier version may have a foreign key that only its groups know.
+    if table is not None or (listed is not None and listed.foreign_keys):
+        definition = bare_table(definition)
+    text = definition.sql.rstrip().rstrip(";")
+    grouped = (
+        gateway.find_grouped((definition.schema, definition.name)) if definition.kind == "table" else None
+    )
+    if grouped is not None:
+        return f"{text} {sort_clause(grouped.table.sort_key)}{clause_of(grouped)};"
+    if table is None:
+        return f"{text};"
+    text = redeclared(text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}")
+    clauses = sort_clause(table.sort_key) + table.strategy.clause()
+    return f"{text} {clauses}{' ON ALL NODES' if _spreads(gateway) else ''};"
+
+
+def _spreads(gateway: Gateway) -> bool:
+    """Whether a table that says how it is sharded, but not where, is made over groups."""
+    cluster = gateway.cluster
+    if cluster is None or gateway.groups is None:
+        return False
+    return replicas_of(cluster.configuration()["replicas"]) is not None
+
+
+TABLES = (
+    SystemTable(
+        "definitions",
+        "The DDL that recreates the database schema.",
+        (
+            Shown("position", "INTEGER", "execution order, from 1"),
+            Shown(
+                "kind",
+                "VARCHAR",
+                "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,"
+                " `foreign key`, `trigger` or `options`",
+            ),
+            Shown("schema_name", "VARCHAR", "schema"),
+            Shown("name", "VARCHAR", "object name; the table's for an index or trigger"),
+            Shown("sql", "VARCHAR", "DDL statement"),
+        ),
+        _rows,
+    ),
+)

@@ -1,0 +1,49 @@
+"""`duckraft.metrics`: the figures that Prometheus reads, for SQL."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _metrics(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (sample.name, _as_map(sample.labels), sample.value)
+        for family in gateway.monitor.families()
+        for sample in family.samples
+    ]
+
+
+def _as_map(labels: Mapping[str, str]) -> str:
+    """The text that DuckDB casts to a MAP."""
+    quoted = (f"{name}={_quoted(value)}" for name, value in labels.items())
+    return f"{{{', '.join(quoted)}}}"
+
+
+def _quoted(value: str) -> str:
+    escaped = value.replace("\\", "\\\\").replace('"', '\\"')
+    return f'"{escaped}"'
+
+
+TABLES = (
+    SystemTable(
+        "metrics",
+        "Prometheus metrics of this node.",
+        (
+            Shown(
+                "name",
+                "VARCHAR",
+                "metric name; histograms add `_bucket`, `_sum`, `_count`",
+            ),
+            Shown("labels", "MAP(VARCHAR, VARCHAR)", "labels, such as `labels['kind']`"),
+            Shown("value", "DOUBLE", "current value"),
+        ),
+        _metrics,
+    ),
+)

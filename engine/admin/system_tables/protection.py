@@ -1,0 +1,95 @@
+"""What statements may not touch: the schema of the system tables, and the databases that are the shards."""
+
+from __future__ import annotations
+
+import re
+from pathlib import PurePath
+
+from ...access.roles import BACKUP_ROLE, NO_USER
+from ...catalog import capture
+from ...catalog.catalogs import MAKER
+from ...errors import ProgrammingError
+from ...gateway.home import HOME
+from ...gateway.own_settings import OWN
+from ...gateway.user_catalog import FUNCTIONS
+from ...parser.classify import StatementKind
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.names import name_at
+from ...parser.statement import Statement
+from ...parser.target import start_of_target
+from .population import SCHEMA
+
+_READING = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.EXPLAIN,
+        StatementKind.EXPLAIN_ROUTE,
+        StatementKind.SHOW_CATALOG,
+        StatementKind.COPY_TO,
+        StatementKind.ADVISORY,
+        StatementKind.ROW_LOCKS,
+        StatementKind.LOCK,
+        StatementKind.ADMIN,
+        StatementKind.PARTITIONS,
+        StatementKind.SUBSCRIBE,
+        StatementKind.MATERIALIZED,
+        StatementKind.TRANSACTION,
+        StatementKind.EMPTY,
+    }
+)
+_BY_NAME = frozenset({StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT})
+"""Statements that would find, by a bare name, the macros that stand in front of DuckDB's catalog functions."""
+
+_SHARD = re.compile(r"(?:__)?duckraft_", re.IGNORECASE)
+
+
+def check_target(statement: Statement) -> None:
+    """Raise ProgrammingError if a statement would change what is duckraft's own."""
+    if statement.kind in _READING:
+        return
+    lexemes = significant(statement.text)
+    for lexeme in lexemes:
+        name = lexeme.identifier if lexeme.kind in (Kind.WORD, Kind.QUOTED) else ""
+        is_role = statement.kind is StatementKind.ACCESS and name.lower() == BACKUP_ROLE.name
+        if (_SHARD.match(name) and name.lower() not in OWN and not is_role) or (
+            statement.kind is StatementKind.ATTACHMENT and name.lower() == SCHEMA
+        ):
+            raise _refused(lexeme)
+        if (
+            statement.kind is StatementKind.ATTACHMENT
+            and lexeme.kind is Kind.STRING
+            and not any(other.upper == "AS" for other in lexemes)
+            and _SHARD.match(PurePath(lexeme.text[1:-1]).name)
+        ):
+            # DuckDB would call the database as the file is called.
+            raise _refused(lexeme)
+    first = start_of_target(lexemes)
+    if statement.kind is StatementKind.ALTER and first < len(lexemes):
+        is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
+        if is_home:  # Everything at the gateway is found by this name.
+            raise _refused(lexemes[first])
+    if statement.object_kind == "TRIGGER":
+        first = next((at + 1 for at, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), first)
+    found = name_at(lexemes, first)
+    if found is None:
+        return
+    if statement.kind in _BY_NAME and len(found[0]) == 1 and found[0][0].lower() in FUNCTIONS:
+        raise _refused(lexemes[first])
+    parts = found[0] if statement.object_kind == "SCHEMA" else found[0][:-1]
+    if SCHEMA in (part.lower() for part in parts):
+        raise _refused(lexemes[first])
+
+
+def check_may_create_in(schema: str) -> None:
+    """Refuse users the schema of incremental views: a table there would get the changed rows of any other."""
+    if schema.lower() == capture.SCHEMA and MAKER.get() not in ("", NO_USER):
+        raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
+
+
+def _refused(lexeme: Lexeme) -> ProgrammingError:
+    return ProgrammingError(
+        f'"{lexeme.identifier}" is a system object and cannot be modified',
+        sqlstate="42501",
+        hint="System tables are read-only. Modify shards through their tables.",
+        position=lexeme.start + 1,
+    )

@@ -1,0 +1,127 @@
+"""`duckraft.stats`, `duckraft.pools`, `duckraft.certificates`, `duckraft.state`: what the server tells of itself."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable, time_of
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _stats(gateway: Gateway) -> Sequence[Row]:
+    if gateway.server is None:
+        return []
+    return [
+        (
+            one.protocol,
+            one.address,
+            one.tls,
+            one.connections,
+            one.accepted,
+            one.refused,
+            one.statements,
+            one.errors,
+            one.received_bytes,
+            one.sent_bytes,
+        )
+        for one in gateway.server.listeners()
+    ]
+
+
+def _pools(gateway: Gateway) -> Sequence[Row]:
+    if gateway.server is None:
+        return []
+    return [
+        (one.name, one.threads, one.busy, one.waiting, one.most_threads) for one in gateway.server.pools()
+    ]
+
+
+def _certificates(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (one.purpose, one.subject, one.valid_from, one.valid_until)
+        for in_use in list(gateway.certificates.values())
+        for one in in_use
+    ]
+
+
+def _state(gateway: Gateway) -> Sequence[Row]:
+    server = gateway.server
+    members = gateway.sessions.members()
+    return [
+        (
+            "running" if server is None else server.state,
+            "embedded" if server is None else "served",
+            None if server is None else time_of(server.started_at),
+            None if server is None else time.time() - server.started_at,
+            len(members),
+            sum(member.client.protocol != "embedded" for member in members),
+            sum(member.is_running for member in members),
+            len(gateway.transactions.active),
+            gateway.catalog.version,
+        )
+    ]
+
+
+TABLES = (
+    SystemTable(
+        "stats",
+        "Statistics per listener since server start; empty without a server.",
+        (
+            Shown("protocol", "VARCHAR", "`postgres`, `lines`, `quack` or `http`"),
+            Shown("address", "VARCHAR", "`host:port` or `unix:path`"),
+            Shown("tls", "VARCHAR", "`off`, `offered` or `required`"),
+            Shown("connections", "BIGINT", "open connections"),
+            Shown("accepted", "BIGINT", "total connections"),
+            Shown("refused", "BIGINT", "of those, connections rejected"),
+            Shown("statements", "BIGINT", "statements run"),
+            Shown("errors", "BIGINT", "failed statements"),
+            Shown("received_bytes", "BIGINT", "from clients"),
+            Shown("sent_bytes", "BIGINT", "to clients"),
+        ),
+        _stats,
+    ),
+    SystemTable(
+        "pools",
+        "Thread pools that run statements; empty without a server.",
+        (
+            Shown("pool", "VARCHAR", "pool name"),
+            Shown("threads", "BIGINT", "current threads"),
+            Shown("busy", "BIGINT", "threads running a statement"),
+            Shown("waiting", "BIGINT", "clients waiting for a thread"),
+            Shown("most_threads", "BIGINT", "maximum threads; `NULL`: no limit"),
+        ),
+        _pools,
+    ),
+    SystemTable(
+        "certificates",
+        "TLS certificates that this process has loaded to present or trust.",
+        (
+            Shown("purpose", "VARCHAR", "`server`, `client authority`, `node` or `node authority`"),
+            Shown("subject", "VARCHAR", "certificate subject"),
+            Shown("valid_from", "TIMESTAMPTZ", "validity period"),
+            Shown("valid_until", "TIMESTAMPTZ", "validity period"),
+        ),
+        _certificates,
+    ),
+    SystemTable(
+        "state",
+        "Database state, one row.",
+        (
+            Shown("state", "VARCHAR", "`running`, `paused` or `stopping`"),
+            Shown("mode", "VARCHAR", "`embedded` or `served`"),
+            Shown("started_at", "TIMESTAMPTZ", "server start time; `NULL` if embedded"),
+            Shown("uptime_s", "DOUBLE", "uptime; `NULL` if embedded"),
+            Shown("sessions", "BIGINT", "open sessions"),
+            Shown("clients", "BIGINT", "sessions connected over a socket"),
+            Shown("running", "BIGINT", "sessions running a statement"),
+            Shown("transactions", "BIGINT", "open transactions"),
+            Shown("catalog_version", "BIGINT", "incremented by each DDL change"),
+        ),
+        _state,
+    ),
+)

@@ -1,0 +1,105 @@
+"""`duckraft.sessions` and `duckraft.clients`: who is connected, and what they do."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.model import LOCAL_NODE
+from ...gateway.services.sessions import session_state
+from ...types import Row
+from .table import Shown, SystemTable, time_of
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_COLUMNS = (
+    Shown("session", "VARCHAR", "ID for `CANCEL SESSION` and `KILL SESSION`"),
+    Shown("user_name", "VARCHAR", "user; `NULL` without users"),
+    Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
+    Shown("address", "VARCHAR", "client address; `NULL` if embedded"),
+    Shown("application", "VARCHAR", "application name"),
+    Shown(
+        "state",
+        "VARCHAR",
+        "`active`, `queued` for a slot, `waiting` for a lock, `idle in transaction`, `failed in transaction`, `idle`",
+    ),
+    Shown("transaction", "VARCHAR", "open transaction, if any"),
+    Shown("opened_at", "TIMESTAMPTZ", "session start time"),
+    Shown("statement_at", "TIMESTAMPTZ", "statement start time"),
+    Shown("statement", "VARCHAR", "current or last statement"),
+)
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
+    rows: list[Row] = []
+    for member in gateway.sessions.members():
+        transaction = member.transaction
+        begun = transaction if transaction is not None and not transaction.implicit else None
+        client = member.client
+        rows.append(
+            (
+                member.name,
+                client.user or None,
+                client.protocol,
+                client.address or None,
+                client.application or None,
+                session_state(member, waits=member.name in waiting),
+                None if begun is None else begun.id,
+                time_of(member.opened_at),
+                time_of(member.since) if member.since else None,
+                member.statement or None,
+            )
+        )
+    return rows
+
+
+def _progress(gateway: Gateway) -> Sequence[Row]:
+    here = LOCAL_NODE if gateway.cluster is None else gateway.cluster.node
+    return [
+        (
+            member.name,
+            step.part or None,
+            step.node or here,
+            list(step.shards),
+            str(step.state),
+            step.rows,
+            step.bytes,
+            step.percent,
+        )
+        for member in gateway.sessions.members()
+        if member.statement
+        for step in member.steps()
+    ]
+
+
+TABLES = (
+    SystemTable("sessions", "Sessions, oldest first.", _COLUMNS, _rows),
+    SystemTable(
+        "clients",
+        "Client sessions, excluding embedded ones.",
+        _COLUMNS,
+        query="FROM memory.duckraft.sessions WHERE protocol <> 'embedded'",
+        reads=("sessions",),
+    ),
+    SystemTable(
+        "progress",
+        "Progress of each session's current or last statement on this node, one row per independent part.",
+        (
+            Shown("session", "VARCHAR", "session ID"),
+            Shown(
+                "part",
+                "VARCHAR",
+                "`EXPLAIN` fragment, or `change`; `NULL` for the whole statement",
+            ),
+            Shown("node", "VARCHAR", "executing node"),
+            Shown("shards", "INTEGER[]", "table shards for a fragment, otherwise database shards"),
+            Shown("state", "VARCHAR", "`waiting`, `active` or `done`"),
+            Shown("rows", "BIGINT", "rows read or written so far; `NULL` if not counted"),
+            Shown("bytes", "BIGINT", "bytes read so far"),
+            Shown("percent", "DOUBLE", "DuckDB's progress estimate, if any"),
+        ),
+        _progress,
+    ),
+)

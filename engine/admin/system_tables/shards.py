@@ -1,0 +1,222 @@
+"""`duckraft.tables`, `duckraft.shards` and `duckraft.statistics`: what the shards hold.
+
+Row counts are exact, `bytes` is an estimate, `file_bytes` the size of the shard's file. `statistics` is a view that
+asks DuckDB.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import TYPE_CHECKING, TypeVar
+
+from ...catalog.colocation import colocation_key
+from ...catalog.model import Table
+from ...errors import Error
+from ...gateway.shards.definitions import row_counts
+from ...gateway.shards.names import shard_table
+from ...storage import duck
+from ...types import Row, quote_identifier, quote_string
+from .table import Content, Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_OF_A_TABLE = (
+    Shown("table_schema", "VARCHAR", "table"),
+    Shown("table_name", "VARCHAR", "table"),
+)
+
+_TABLES = SystemTable(
+    "tables",
+    "Tables, with their sharding, keys and row counts.",
+    (
+        *_OF_A_TABLE,
+        Shown(
+            "strategy", "VARCHAR", "`hash`, `consistent hash`, `range`, `directory`, `spread` or `reference`"
+        ),
+        Shown("shard_key", "VARCHAR[]", "shard key columns; empty for `spread` and `reference`"),
+        Shown("shards", "INTEGER", "shard count; a replication group counts as one"),
+        Shown("clause", "VARCHAR", "sharding clause for `CREATE TABLE`"),
+        Shown("primary_key", "VARCHAR[]", "primary key columns"),
+        Shown("colocated_with", "VARCHAR[]", "co-located tables"),
+        Shown("version", "BIGINT", "catalog version of its last DDL change"),
+        Shown("replication", "VARCHAR", "replication mode; `NULL`: the cluster's"),
+        Shown("rows", "BIGINT", "exact row count"),
+    ),
+)
+
+_SHARDS = SystemTable(
+    "shards",
+    "Shards of each table, with their key ranges, locations and sizes.",
+    (
+        *_OF_A_TABLE,
+        Shown("shard", "INTEGER", "shard number in the table, from 0"),
+        Shown(
+            "holds",
+            "VARCHAR",
+            "which rows: `hash part 1 of 4`, `[10, 20)`, `'de', 'at'`, `default`, `all rows`",
+        ),
+        Shown("node", "VARCHAR", "`local` (this process), a node, or a group such as `east (n4, n5, n6)`"),
+        Shown(
+            "database_shard",
+            "INTEGER",
+            "database shard that stores it; `NULL` for reference tables",
+        ),
+        Shown("file", "VARCHAR", "path in the data directory; `NULL` if in-memory"),
+        Shown("rows", "BIGINT", "exact row count"),
+        Shown("file_bytes", "BIGINT", "size of the file, shared by all tables on the database shard"),
+        Shown("bytes", "BIGINT", "estimated uncompressed size"),
+    ),
+)
+
+_OF_COLUMNS = SystemTable(
+    "statistics",
+    "DuckDB's column statistics for each shard.",
+    (
+        *_OF_A_TABLE,
+        Shown("shard", "INTEGER", "shard number in the table; empty shards are omitted"),
+        Shown("column_name", "VARCHAR", "column"),
+        Shown("column_type", "VARCHAR", "DuckDB type"),
+        Shown("min_value", "VARCHAR", "lower bound; long strings are truncated"),
+        Shown("max_value", "VARCHAR", "upper bound"),
+        Shown("has_null", "BOOLEAN", "whether it may contain `NULL`"),
+        Shown("approx_unique", "BIGINT", "estimated distinct values, if known"),
+    ),
+)
+
+OF_SHARDS = {table.name: table for table in (_TABLES, _SHARDS, _OF_COLUMNS)}
+"""By name: what they list. `contents` fills the first two."""
+
+_STATISTICS = """
+    CREATE OR REPLACE VIEW memory.duckraft.statistics AS
+    SELECT table_schema, table_name, shard, column_name, column_type,
+           known.min AS min_value, known.max AS max_value, known.has_null, known.approx_unique
+    FROM ({}) AS statistics (table_schema, table_name, shard, column_name, column_type, known)
+"""
+_KNOWN = "STRUCT(min VARCHAR, max VARCHAR, has_null BOOLEAN, approx_unique BIGINT)"
+_NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_KNOWN} WHERE false"
+
+_T = TypeVar("_T")
+
+
+def contents(gateway: Gateway, connection: duck.Connection, names: Collection[str]) -> list[Content]:
+    """Return the current rows of those tables that are named, and renew the view if it is named and outdated."""
+    if "statistics" in names:
+        of_one_catalog(gateway, lambda: _show_statistics(gateway, connection))
+    rows = of_one_catalog(gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables()))
+    tables = table_rows(gateway, gateway.catalog.ready_tables(), rows) if "tables" in names else []
+    if gateway.catalog.grouped:
+        from .grouped import (  # Late: few databases have groups.
+            shard_rows_over_groups,
+            table_rows_over_groups,
+        )
+
+        grouped = list(gateway.catalog.grouped.values())
+        in_groups = shard_rows_over_groups(gateway, grouped)
+        rows = sorted(rows + in_groups, key=_name)
+        tables = sorted(tables + table_rows_over_groups(gateway, grouped, in_groups), key=_name)
+    filled = ((_TABLES, tables), (_SHARDS, rows))
+    return [(table.definition, table.name, found) for table, found in filled if table.name in names]
+
+
+def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
+    """What `ask` gives; it asks anew if a table was dropped under it."""
+    while True:
+        catalog = gateway.catalog
+        try:
+            return ask()
+        except Error:
+            if gateway.catalog is catalog:
+                raise
+
+
+def _show_statistics(gateway: Gateway, connection: duck.Connection) -> None:
+    """Make the view of statistics anew if the tables may be others than when it was made."""
+    version = gateway.catalog.version
+    if gateway.statistics.shown_version == version:
+        return
+    parts = [
+        _statistics_sql(table, number)
+        for table in gateway.catalog.ready_tables()
+        for number in range(table.strategy.shard_count)
+    ]
+    duck.execute(connection, _STATISTICS.format(" UNION ALL ".join(parts or [_NO_STATISTICS])))
+    gateway.statistics.shown_version = version
+
+
+def _statistics_sql(table: Table, number: int) -> str:
+    """One row for each column of a shard that has rows."""
+    names = ", ".join(quote_string(column.name) for column in table.columns)
+    kinds = ", ".join(quote_string(column.type) for column in table.columns)
+    known = ", ".join(
+        f"system.main.stats({quote_identifier(column.name)})::{_KNOWN}" for column in table.columns
+    )
+    return (
+        f"SELECT {quote_string(table.schema)}, {quote_string(table.name)}, {number}, unnest([{names}]),"
+        f" unnest([{kinds}]), unnest(known) FROM (SELECT [{known}] AS known FROM {shard_table(table, number)} LIMIT 1)"
+    )
+
+
+def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[Table]) -> list[Row]:
+    """The rows of `duckraft.shards` that are about these tables."""
+    catalog = gateway.catalog
+    rows: list[Row] = []
+    for table in tables:
+        counts = row_counts(connection, table)
+        for number in range(table.strategy.shard_count):
+            home = catalog.shard(table.placements[number])
+            size = None
+            if gateway.directory is not None and home.file is not None:
+                size = (gateway.directory.path / home.file).stat().st_size
+            holds = table.strategy.describe_shard(number)
+            database_shard = None if table.is_reference else home.number
+            rows.append(
+                (
+                    table.schema,
+                    table.name,
+                    number,
+                    holds,
+                    gateway.node_of(home.number),
+                    database_shard,
+                    home.file,
+                    counts[number],
+                    size,
+                    gateway.statistics.bytes_of(table, counts[number]),
+                )
+            )
+    return rows
+
+
+def _name(row: Row) -> tuple[str, str]:
+    """The table that a row is about."""
+    return (row[0].lower(), row[1].lower())
+
+
+def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:
+    """The rows of `duckraft.tables` about these tables. shards: what `shard_rows` says of them."""
+    counts, colocated = Counter[tuple[str, str]](), defaultdict[object, list[Table]](list)
+    for row in shards:
+        counts[_name(row)] += row[7] or 0
+    for other in gateway.catalog.ready_tables():
+        if other.shard_key:
+            colocated[colocation_key(other)].append(other)
+    rows: list[Row] = []
+    for table in tables:
+        together = [other.name for other in colocated[colocation_key(table)] if other is not table]
+        rows.append(
+            (
+                table.schema,
+                table.name,
+                table.strategy.kind,
+                list(table.shard_key),
+                table.strategy.shard_count,
+                table.strategy.clause(),
+                list(table.primary_key),
+                together,
+                table.version,
+                table.replication or None,
+                counts[table.key],
+            )
+        )
+    return rows

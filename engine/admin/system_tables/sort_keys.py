@@ -1,0 +1,99 @@
+"""`duckraft.sort_keys`: how well each table is sorted, and the sort key that recent queries suggest."""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...errors import ProgrammingError
+from ...gateway.services.group_queries import ask_groups
+from ...parser.sort_keys import SortKey, sort_key_text, sort_terms
+from ...storage import interruption
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_Key = tuple[str, str]
+_GROUPS_S = 30.0
+_IN_GROUP = "SELECT table_schema, table_name, rows, sorted_rows, runs FROM duckraft.sort_keys WHERE runs >= 0"
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    catalog, suggested = gateway.catalog, _suggestions(gateway)
+    groups = {key: set(one.groups) for key, one in catalog.grouped.items() if one.table.sort_key}
+    answers = ask_groups(gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUPS_S)
+    parts = defaultdict[_Key, list[list[int]]](list)
+    for schema, name, *figures in (
+        *_local_shards(gateway),
+        *(row for rows in answers.values() for row in rows),
+    ):
+        parts[schema.lower(), name.lower()].append(figures)
+    found: list[Row] = []
+    for table in sorted(catalog.listed_tables(), key=lambda table: table.key):
+        own = parts[table.key][: 1 if table.is_reference else None]
+        rows, sorted_rows, runs = zip([0, 0, 0], *own, strict=True)
+        is_known = table.sort_key and groups.get(table.key, set()) <= answers.keys()
+        totals = (sum(rows), sum(sorted_rows), max(runs)) if is_known else (None,) * 3
+        texts = (sort_key_text(key) or None for key in (table.sort_key, suggested.get(table.key, ())))
+        found.append((table.schema, table.name, *texts, *totals))
+    return found
+
+
+def _local_shards(gateway: Gateway) -> Iterator[Row]:
+    """Yield a row like those of `_IN_GROUP` for each shard of a sorted table."""
+    from ...transactions.compaction.merge import blocks_by_group  # Late: few programs read this table.
+    from ...transactions.compaction.row_groups import located, row_groups, tables_on
+    from ...transactions.compaction.sorted_runs import rows_in, runs_of
+
+    tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
+    for number in {home for table in tables.values() for home in table.homes}:
+        with gateway.estimating() as connection:
+            for stored in (one for one in tables_on(connection, number) if one.key in tables):
+                interruption.check()
+                terms = sort_terms(tables[stored.key].sort_key, tables[stored.key].columns)
+                with suppress(ProgrammingError):  # DDL has changed the table.
+                    groups = located(connection, stored, row_groups(connection, stored.name))
+                    sizes = list(map(rows_in, runs_of(blocks_by_group(connection, stored, groups, terms))))
+                    yield (*stored.key, sum(sizes), max(sizes, default=0), len(sizes))
+
+
+def _suggestions(gateway: Gateway) -> dict[_Key, SortKey]:
+    from ...planner.sort_advice import Filter, filters_in, suggested_key  # Late: it needs sqlglot.
+
+    catalog = replace(gateway.catalog, tables={table.key: table for table in gateway.catalog.listed_tables()})
+    rates, weights = defaultdict[str, float](float), defaultdict[_Key, dict[Filter, float]](dict)
+    for sample in gateway.monitor.samples.taken(time.time()):
+        rates[sample.statement] += sample.rate
+    for sql, rate in rates.items():
+        for one in filters_in(sql, catalog) if "where" in sql.lower() else ():
+            weights[one.table][one] = weights[one.table].get(one, 0) + rate
+    return {key: suggested_key(filters) for key, filters in weights.items()}
+
+
+TABLES = (
+    SystemTable(
+        "sort_keys",
+        "How well each table is [sorted](sorting.md). Reading it scans the sort keys of all tables.",
+        (
+            Shown("table_schema", "VARCHAR", "schema"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("sort_key", "VARCHAR", "its `SORTED BY`"),
+            Shown(
+                "suggested_sort_key", "VARCHAR", "from the filters of this node's queries in the last minute"
+            ),
+            Shown(
+                "rows", "BIGINT", "rows; NULL without a sort key, or if a replication group does not answer"
+            ),
+            Shown("sorted_rows", "BIGINT", "those in the largest sorted run of their shard"),
+            Shown("runs", "INTEGER", "the most runs on one shard; a lookup reads a row group of each"),
+        ),
+        _rows,
+        is_remote=True,
+    ),
+)

@@ -1,0 +1,44 @@
+"""`duckraft.standby`: what a standby follows, and how far it has come."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ...gateway.services.standby import StandbyStatus
+
+
+def as_of(status: StandbyStatus) -> datetime:
+    """Up to when a standby has all commits of its source."""
+    return datetime.fromtimestamp(0, UTC) + timedelta(microseconds=status.as_of_us)
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    status = None if gateway.standby is None else gateway.standby.status()
+    if status is None:
+        return []
+    error, hint = (None, None) if status.trouble is None else (status.trouble.message, status.trouble.hint)
+    return [(status.source, status.position, as_of(status), status.lag_s, error, hint, status.timeline)]
+
+
+STANDBY = SystemTable(
+    "standby",
+    "Replay status of a [standby](backups.md), one row; empty in other databases.",
+    (
+        Shown("source", "VARCHAR", "archive it follows"),
+        Shown("position", "BIGINT", "position in the source's WAL"),
+        Shown("as_of", "TIMESTAMPTZ", "all source commits up to this time are applied"),
+        Shown("lag_s", "DOUBLE", "age of `as_of`"),
+        Shown("error", "VARCHAR", "replay error, on the primary only"),
+        Shown("hint", "VARCHAR", "how to fix the error"),
+        Shown("timeline", "VARCHAR", "archive folder it reads"),
+    ),
+    _rows,
+)
+TABLES = (STANDBY,)

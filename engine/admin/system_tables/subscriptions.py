@@ -1,0 +1,41 @@
+"""`duckraft.subscriptions`: the mirrors of PostgreSQL publications, and how far each is behind."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import astuple
+from typing import TYPE_CHECKING
+
+from ...types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    return [astuple(one) for one in gateway.subscriptions.statuses()] if gateway.catalog.subscriptions else []
+
+
+SUBSCRIPTIONS = SystemTable(
+    "subscriptions",
+    "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the figures; `SHOW` asks it.",
+    (
+        Shown("name", "VARCHAR", "subscription name"),
+        Shown("state", "VARCHAR", "`starting`, `copying`, `streaming`, `retrying`, `stopped` or `disabled`"),
+        Shown("lag_s", "DOUBLE", "age of `as_of`"),
+        Shown("retained_bytes", "BIGINT", "WAL that the publisher keeps for the slot"),
+        Shown("tables", "INTEGER", "mirrored tables"),
+        Shown("copied_rows", "BIGINT", "progress of the current or last copy"),
+        Shown("estimated_rows", "BIGINT", "rows to copy, by the publisher's statistics"),
+        Shown("error", "VARCHAR", "why it is retrying or has stopped"),
+        Shown("hint", "VARCHAR", "how to fix the error"),
+        Shown("lsn", "VARCHAR", "committed position in the publisher's WAL"),
+        Shown("as_of", "TIMESTAMPTZ", "all of the publisher's commits up to this time are applied"),
+        Shown("source", "VARCHAR", "host, port and database"),
+        Shown("publications", "VARCHAR", "publication names"),
+        Shown("slot_name", "VARCHAR", "replication slot on the publisher"),
+    ),
+    _rows,
+)
+TABLES = (SUBSCRIPTIONS,)

@@ -1,0 +1,4 @@
+"""Change data capture in both directions: `stream/` serves `SUBSCRIBE`, and `mirror/` follows PostgreSQL tables.
+
+Start with `stream/statement.py` or `mirror/service.py`.
+"""

@@ -1,0 +1,173 @@
+"""Writes copied rows and net changes to a mirrored table, with few statements, in the session's open transaction.
+
+An upsert, and a DELETE by a list of keys, run on the shards. An UPDATE or DELETE with a join is computed at the
+gateway, which has to copy the table once the transaction has changed it; that is left for what nothing else can do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import cast
+
+import pyarrow as pa
+
+from ...catalog.model import Table
+from ...catalog.subscriptions import MirroredTable, SourceColumn
+from ...errors import DataError, ProgrammingError
+from ...gateway.results.result import Result
+from ...gateway.shards.names import user_table
+from ...parser.names import folded
+from ...storage.rows import HANDED_IN
+from ...types import quote_identifier
+from .changes import NetChanges
+from .pgoutput import Values
+from .sessions import LocalSession
+from .values import check_fits, converted
+
+_ROWS = quote_identifier(HANDED_IN)
+_Texts = Sequence[pa.Array | pa.ChunkedArray]
+_EQUAL_BUT_DISTINCT = ("INTERVAL", "FLOAT", "DOUBLE")
+"""Types that compare 1 day as equal to 24 hours, or 0 to -0."""
+
+
+class Applier:
+    """names: the columns of the rows that it gets. All methods raise errors.Error."""
+
+    def __init__(
+        self, session: LocalSession, mirrored: MirroredTable, table: Table, names: Sequence[str]
+    ) -> None:
+        self._session, self._table = session, user_table(table)
+        types = {folded(column.name): column.type for column in table.columns}
+        if missing := [name for name in names if folded(name) not in types]:
+            raise ProgrammingError(f'published column "{missing[0]}" does not exist here', sqlstate="42703")
+        known = {column.name: column for column in mirrored.source.columns}
+        self._columns = [(known[name], types[folded(name)]) for name in names]
+        self.key = [names.index(name) for name in mirrored.source.key]
+        """The positions of the key's columns."""
+        key = set(map(folded, mirrored.source.key))
+        is_primary = bool(key) and key == set(map(folded, table.primary_key))
+        self._is_complete = mirrored.generation > 0
+        """Whether it was copied, so that a missing row means that it has diverged."""
+        self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
+
+    def truncate(self) -> None:
+        """Delete all rows."""
+        self._session.execute(f"DELETE FROM {self._table}").close()
+
+    def insert(self, texts: _Texts) -> None:
+        """Insert rows, given as columns of the source's text."""
+        self._insert(range(len(self._columns)), texts).close()
+
+    def apply(self, net: NetChanges) -> None:
+        """Make these changes."""
+        deleted, everything = net.deleted_keys, range(len(self._columns))
+        if not self._can_upsert:
+            deleted = [*deleted, *(tuple(row[at] for at in self.key) for row in net.updated)]
+        missing = len(deleted) - self._delete(deleted) if deleted else 0
+        if net.deleted_rows:
+            missing += sum(net.deleted_rows.values()) - self._delete_copies(net.deleted_rows)
+        if missing > 0 and self._is_complete:
+            raise _diverged()
+        for (known, moves), rows in net.patched.items():
+            count = (self._update if moves or not self._can_upsert else self._patch)(known, rows)
+            if count != len(rows):
+                raise _diverged()
+        if whole := net.updated + net.inserted:
+            tail = self._on_conflict(everything) if net.updated and self._can_upsert else ""
+            self._insert(everything, _texts(whole, everything), tail).close()
+
+    def _insert(self, positions: Sequence[int], texts: _Texts, tail: str = "") -> Result:
+        names = ", ".join(map(self._name, positions))
+        values = ", ".join(self._value(self._name(at), at) for at in positions)
+        rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
+        return self._session.execute(
+            f"INSERT INTO {self._table} AS t ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
+        )
+
+    def _on_conflict(self, positions: Sequence[int]) -> str:
+        names = [self._name(at) for at in positions if at not in self.key]
+        action = (
+            "UPDATE SET " + ", ".join(f"{name} = excluded.{name}" for name in names) if names else "NOTHING"
+        )
+        return f" ON CONFLICT ({', '.join(map(self._name, self.key))}) DO {action}"
+
+    def _patch(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
+        """Set some columns of rows that keep their keys; how many were there."""
+        if set(known) == set(self.key):
+            return len(rows)
+        # An unchanged value is never NULL, unless the row has only just been inserted.
+        unchanged = next(at for at in range(len(self._columns)) if at not in known)
+        tail = f"{self._on_conflict(known)} RETURNING {self._name(unchanged)} IS NOT NULL"
+        result = self._insert(known, _texts([row for _, row in rows], known), tail)
+        return sum(was_there for (was_there,) in result.fetchall())
+
+    def _update(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
+        """Set some columns of rows, their keys among them; how many were there."""
+        texts = [
+            *_texts([key for key, _ in rows], range(len(self.key))),
+            *_texts([row for _, row in rows], known),
+        ]
+        names = [*(f"old{at}" for at in self.key), *(f"new{at}" for at in known)]
+        assigned = ", ".join(f"{self._name(at)} = {self._value(f'c.new{at}', at)}" for at in known)
+        matches = " AND ".join(f"t.{self._name(at)} = {self._value(f'c.old{at}', at)}" for at in self.key)
+        sql = f"UPDATE {self._table} AS t SET {assigned} FROM {_ROWS} AS c WHERE {matches}"
+        return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
+
+    def _delete(self, keys: Sequence[Values]) -> int:
+        # One text for each column, which binds much faster than a list. PostgreSQL's text cannot contain NUL.
+        lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
+        values = ", ".join(
+            self._value(f"unnest(string_split(${number}, chr(0)))", at)
+            for number, at in enumerate(self.key, 1)
+        )
+        names = ", ".join(map(self._name, self.key))
+        sql = f"DELETE FROM {self._table} WHERE ({names}) IN (SELECT {values})"
+        return self._session.execute(sql, lists).rowcount
+
+    def _delete_copies(self, counts: Mapping[Values, int]) -> int:
+        everything = range(len(self._columns))
+        names = [f"c{at}" for at in everything]
+        rows = self._rows(everything, _texts(list(counts), everything), names, copies=list(counts.values()))
+        values = ", ".join(
+            f"{self._exact(self._value(names[at], at), at)} AS {names[at]}" for at in everything
+        )
+        matches = " AND ".join(
+            f"{self._exact(f't.{self._name(at)}', at)} IS NOT DISTINCT FROM c.{names[at]}"
+            for at in everything
+        )
+        return self._session.execute(
+            f"DELETE FROM {self._table} WHERE rowid IN (SELECT t.rowid FROM {self._table} AS t"
+            f" JOIN (SELECT {values}, sum(copies) AS copies FROM {_ROWS} GROUP BY ALL) AS c ON {matches}"
+            f" QUALIFY row_number() OVER (PARTITION BY {', '.join(f'c.{name}' for name in names)}) <= c.copies)",
+            None,
+            rows,
+        ).rowcount
+
+    def _rows(
+        self, positions: Sequence[int], texts: _Texts, names: Sequence[str], **more: Sequence[int]
+    ) -> pa.RecordBatchReader:
+        for at, column in zip(positions, texts, strict=True):
+            check_fits(column, *self._columns[at])
+        return pa.table({**dict(zip(names, texts, strict=True)), **more}).to_reader()
+
+    def _name(self, at: int) -> str:
+        column: SourceColumn = self._columns[at][0]
+        return quote_identifier(column.name)
+
+    def _value(self, text: str, at: int) -> str:
+        return converted(text, *self._columns[at])
+
+    def _exact(self, value: str, at: int) -> str:
+        return f"CAST({value} AS VARCHAR)" if self._columns[at][1].startswith(_EQUAL_BUT_DISTINCT) else value
+
+
+def _diverged() -> DataError:
+    return DataError(
+        "an update or delete is for a row that does not exist here",
+        sqlstate="22000",
+        hint="Make sure that the publication includes inserts.",
+    )
+
+
+def _texts(rows: Sequence[Values], positions: Sequence[int]) -> list[pa.Array]:
+    return [pa.array([row[at] for row in rows], pa.string()) for at in positions]

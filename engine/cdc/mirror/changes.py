@@ -1,0 +1,140 @@
+"""The net effect of many row changes on one table, so that a row which changes often is written once.
+
+Promises: applying a `NetChanges` in the order of its fields leaves the table as the single changes would.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from dataclasses import field
+from operator import itemgetter
+
+from ...errors import DataError
+from ...lazy import dataclass
+from .pgoutput import UNCHANGED, Change, Values
+
+
+@dataclass(slots=True)
+class NetChanges:
+    """deleted_keys: rows to delete by key. deleted_rows: in a table without a key, how many copies of each row.
+
+    patched: rows with UNCHANGED values, behind their stored keys, by the positions of their other values and by whether
+    their keys change. updated: whole rows that keep their keys.
+    """
+
+    deleted_keys: list[Values] = field(default_factory=list)
+    deleted_rows: dict[Values, int] = field(default_factory=dict)
+    patched: dict[tuple[tuple[int, ...], bool], list[tuple[Values, Values]]] = field(
+        default_factory=lambda: defaultdict(list)
+    )
+    updated: list[Values] = field(default_factory=list)
+    inserted: list[Values] = field(default_factory=list)
+
+
+class KeyedChanges:
+    """Of a table with a key. key: the positions of its columns."""
+
+    def __init__(self, key: Sequence[int]) -> None:
+        first = key[0]
+        self._key_of = itemgetter(*key) if key[1:] else itemgetter(slice(first, first + 1))
+        self._rows: dict[Values, tuple[Values | None, Values]] = {}
+        """By current key: the key of the stored row that it descends from, if any, and its values."""
+        self._deleted: list[Values] = []
+        self._vacated: set[Values] = set()
+        """Stored keys that patched rows have left. DuckDB cannot give them to other rows in the same UPDATE."""
+
+    def add(self, change: Change) -> bool:
+        """False, with no effect, if the changes before it must be applied first. Raises DataError."""
+        old, new = change.old, change.new
+        if new is not None and old is not None and UNCHANGED in new:
+            new = _completed(new, old)
+        old_key = self._key_of(old or new or ())
+        if None in old_key or UNCHANGED in old_key:
+            raise _lacks_identity()
+        if new is None:
+            stored_key, _ = self._rows.pop(old_key, (old_key, ()))
+            if stored_key is not None:
+                self._deleted.append(stored_key)
+            return True
+        if change.is_insert:
+            self._rows[old_key] = None, _whole(new)
+            return True
+        new_key = old_key if old is None else self._key_of(new)
+        stored_key, before = self._rows.get(old_key, (old_key, ()))
+        if UNCHANGED in new:
+            new = _completed(new, before) if before else new
+            if new_key != old_key and stored_key is not None and UNCHANGED in new:
+                if new_key in self._vacated:
+                    return False
+                self._vacated.add(stored_key)
+        if new_key != old_key:
+            self._rows.pop(old_key, None)
+        self._rows[new_key] = stored_key, new
+        return True
+
+    def net(self) -> NetChanges:
+        """Of all that was added."""
+        net = NetChanges(list(self._deleted))
+        for key, (stored_key, row) in self._rows.items():
+            if stored_key is None:
+                net.inserted.append(row)
+            elif UNCHANGED in row:
+                known = tuple(at for at, value in enumerate(row) if value is not UNCHANGED)
+                net.patched[known, key != stored_key].append((stored_key, row))
+            elif key == stored_key:
+                net.updated.append(row)
+            else:
+                net.deleted_keys.append(stored_key)
+                net.inserted.append(row)
+        return net
+
+
+class KeylessChanges:
+    """Of a table without a key, which may have equal rows."""
+
+    def __init__(self) -> None:
+        self._counts: Counter[Values] = Counter()
+
+    def add(self, change: Change) -> bool:
+        """As `KeyedChanges.add`."""
+        old, new = change.old, change.new
+        if not change.is_insert:
+            if old is None or not change.is_full or UNCHANGED in old:
+                raise _lacks_identity()
+            self._counts[old] -= 1
+            new = new and _completed(new, old)
+        if new is not None:
+            self._counts[_whole(new)] += 1
+        return True
+
+    def net(self) -> NetChanges:
+        """Of all that was added."""
+        deleted = {row: -count for row, count in self._counts.items() if count < 0}
+        return NetChanges(deleted_rows=deleted, inserted=list(self._counts.elements()))
+
+
+def _completed(new: Values, old: Values) -> Values:
+    """A row with those of its unchanged values that an older version has. Such a value is never NULL."""
+    return tuple(
+        before if value is UNCHANGED and before is not None else value
+        for value, before in zip(new, old, strict=True)
+    )
+
+
+def _whole(row: Values) -> Values:
+    if UNCHANGED in row:
+        raise DataError(
+            "an update has moved a row into the row filter, and the publisher has left out its large values",
+            sqlstate="22000",
+            hint="Give the published table REPLICA IDENTITY FULL.",
+        )
+    return row
+
+
+def _lacks_identity() -> DataError:
+    return DataError(
+        "an update or delete does not identify its row",
+        sqlstate="22000",
+        hint="Give the published table and its partitions the same primary key, or REPLICA IDENTITY FULL.",
+    )

@@ -1,0 +1,85 @@
+"""`pg_replication.origins`: how far each subscription has come. It is a table so that it commits with the rows.
+
+All functions raise errors.Error.
+"""
+
+from __future__ import annotations
+
+from ...catalog.subscriptions import ORIGINS
+from ...errors import ProgrammingError, SerializationError
+from ...lazy import dataclass
+from ...transactions.prepared import ON_MOST_NODES
+from .sessions import LocalSession
+
+_TABLE = ".".join(ORIGINS)
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """lsn: all transactions that committed before it are applied.
+
+    generation: tables of this one and earlier ones are copied. as_of_us: a time, by the source's clock, up to which
+    all its commits are applied.
+    """
+
+    lsn: int
+    generation: int
+    as_of_us: int
+
+
+def create(session: LocalSession, name: str, lsn: int) -> None:
+    """Begin one at its slot's LSN, in the place of any that a crash has left behind."""
+    if session.context.gateway.catalog.table(*ORIGINS) is None:
+        session.execute(f"CREATE SCHEMA IF NOT EXISTS {ORIGINS[0]}").close()
+        session.execute(
+            f"CREATE TABLE {_TABLE} (subscription VARCHAR PRIMARY KEY, lsn BIGINT, generation BIGINT,"
+            " as_of_us BIGINT) SHARD BY HASH (subscription) SHARDS 1 ON ALL NODES"
+        ).close()
+    session.execute(f"INSERT OR REPLACE INTO {_TABLE} VALUES (?, ?, 0, 0)", [name, lsn]).close()
+
+
+def drop(session: LocalSession, name: str) -> None:
+    """Remove that of a subscription that is gone, and the table with the last one."""
+    if session.context.gateway.catalog.subscriptions:
+        session.execute(f"DELETE FROM {_TABLE} WHERE subscription = ?", [name]).close()
+    else:
+        session.execute(f"DROP SCHEMA IF EXISTS {ORIGINS[0]} CASCADE").close()
+
+
+def read(session: LocalSession, name: str) -> Origin:
+    """It locks the row, and so waits for a batch whose outcome a failover has left open."""
+    query = f"SELECT lsn, generation, as_of_us FROM {_TABLE} WHERE subscription = ? FOR UPDATE"
+    has_table = session.context.gateway.catalog.table(*ORIGINS) is not None
+    for row in session.execute(query, [name]).fetchall() if has_table else ():
+        return Origin(*row)
+    raise ProgrammingError(
+        "CREATE SUBSCRIPTION was interrupted",
+        sqlstate="42704",
+        hint="Drop the subscription, and create it again.",
+    )
+
+
+def begin(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
+    """Begin the transaction of a batch, and lock its origin. new: where it will end, as far as that is known."""
+    if session.context.connections.transactions.explicit is None:  # Else DDL has begun it.
+        session.execute("BEGIN").close()
+    advance(session, name, expected, new)
+
+
+def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
+    """Change the origin, unless another worker has."""
+    result = session.execute(
+        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?"
+        " WHERE subscription = ? AND lsn = ? AND generation = ?",
+        [new.lsn, new.generation, new.as_of_us, name, expected.lsn, expected.generation],
+    )
+    if result.rowcount != 1:
+        raise SerializationError("another node has advanced the subscription")
+
+
+def commit(session: LocalSession) -> None:
+    """Commit the batch durably enough to confirm the slot: on a majority, even in an asynchronous cluster."""
+    if (transaction := session.context.connections.transactions.explicit) is not None:
+        transaction.modes.add(ON_MOST_NODES)
+    if session.execute("COMMIT").tag != "COMMIT":
+        raise SerializationError("the batch was rolled back")

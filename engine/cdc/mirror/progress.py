@@ -1,0 +1,52 @@
+"""How far a subscription is behind its source. One thread writes it, and any may read it.
+
+The lag is the age, by the source's own clock, of the last moment up to which everything is applied. That is the time
+of the last applied commit, or of the last look at the source's WAL whose end has been reached, whichever is later.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+
+from ...errors import Error
+from .source import SlotState
+
+_SAMPLES = 600
+
+
+class Progress:
+    """lsn: the last committed one. error: what has ended the last attempt, until one gets further."""
+
+    def __init__(self) -> None:
+        self.is_copying = False
+        self.copied_rows: int | None = None
+        self.estimated_rows: int | None = None
+        self.retained_bytes: int | None = None
+        self.lsn = 0
+        self.as_of_us = 0
+        self.error: Error | None = None
+        self._unreached: deque[SlotState] = deque(maxlen=_SAMPLES)
+        self._clock_s = time.time() - time.monotonic()
+        """What the source's clock is ahead of the monotonic one."""
+
+    @property
+    def lag_s(self) -> float | None:
+        """None before the first copy."""
+        return max(0.0, time.monotonic() + self._clock_s - self.as_of_us / 1e6) if self.as_of_us else None
+
+    def observe(self, state: SlotState, asked_at_s: float) -> None:
+        """Note a look at the source. asked_at_s: monotonic."""
+        self._clock_s = state.time_us / 1e6 - asked_at_s
+        self.retained_bytes = state.retained_bytes
+        self._unreached.append(state)
+
+    def time_at(self, lsn: int) -> int:
+        """The `as_of_us` of a database that has everything before an LSN."""
+        return max([self.as_of_us, *(one.time_us for one in self._unreached if one.wal_lsn <= lsn)])
+
+    def reach(self, lsn: int, time_us: int = 0) -> None:
+        """Readers see everything before an LSN, and everything up to a time."""
+        while self._unreached and self._unreached[0].wal_lsn <= lsn:
+            time_us = max(time_us, self._unreached.popleft().time_us)
+        self.as_of_us = max(self.as_of_us, time_us)

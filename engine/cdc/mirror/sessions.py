@@ -1,0 +1,47 @@
+"""The sessions through which subscriptions write, the only ones that may change mirrored tables."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from typing import TYPE_CHECKING, Protocol
+
+from ...gateway.services.sessions import Client
+from ...storage import interruption
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...executor.context import Context
+    from ...gateway.results.result import Result
+    from ...types import Parameters
+
+
+class LocalSession(Protocol):
+    """A `Session`."""
+
+    context: Context
+    is_counted: bool
+
+    def execute(
+        self, sql: str, parameters: Parameters = None, rows: pa.RecordBatchReader | None = None
+    ) -> Result:
+        """Run one statement, which may read rows as HANDED_IN. Raises errors.Error."""
+
+    def cancel(self) -> None:
+        """Stop the running statement, from any thread."""
+
+    def close(self) -> None:
+        """Also rolls back its transaction."""
+
+
+OpenSession = Callable[[Client], LocalSession]
+
+
+@contextmanager
+def subscriber_session(open_session: OpenSession, name: str, user: str = "") -> Iterator[LocalSession]:
+    """One for a subscription. Canceling the statement that opens it, if any, cancels its own. user: owns new tables."""
+    with closing(open_session(Client(user, application=f"subscription {name}"))) as session:
+        session.is_counted, session.context.is_subscriber = False, True
+        with interruption.woken_by_stop(session.cancel):
+            yield session

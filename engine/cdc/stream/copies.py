@@ -1,0 +1,186 @@
+"""The private copy of a subscription: a base backup, brought to the position behind which changes are told.
+
+Promises: it lies among the database's temporary files, and is taken away when it is closed or cannot be made.
+Leaves to others: what the log means (`decoder.py`).
+"""
+
+from __future__ import annotations
+
+import shutil
+import threading
+import time
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+
+from ...backup.replaying import Replayed
+from ...catalog.model import Catalog, Table
+from ...catalog.uncommitted import Key
+from ...errors import OperationalError, ProgrammingError
+from ...gateway.gateway import Gateway
+from ...parser.subscribe import written
+from ...storage import duck, interruption
+from ...storage.archive.changes import Changes
+from ...storage.archive.timeline import BaseBackup, Timeline
+from . import positions
+from .decoder import Decoder
+from .feed import LOOK_S, Beginning, Decoded
+from .privileges import Subscriber
+from .replayed_rows import rows_of
+
+MOST = 8
+"""How many copies a database has at a time, on each node."""
+
+
+class _Places:
+    """Those that a database has for copies."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._free = threading.BoundedSemaphore(MOST)
+
+    @contextmanager
+    def taken(self) -> Iterator[None]:
+        """While one is. Raises OperationalError."""
+        if not self._free.acquire(blocking=False):
+            raise OperationalError(
+                f"too many subscriptions need a copy of the database: the limit is {MOST}",
+                sqlstate="53400",
+                hint="Retry when they have read their snapshots and caught up, or connect to another node.",
+                retryable=True,
+            )
+        try:
+            yield
+        finally:
+            self._free.release()
+
+
+class Copy:
+    """Implements `Feed`. memory_bytes: what the copy may use."""
+
+    def __init__(
+        self, subscriber: Subscriber, timeline: Timeline, beginning: Beginning, memory_bytes: int
+    ) -> None:
+        self._subscriber = subscriber
+        self._timeline = timeline
+        self._beginning = beginning
+        self._memory_bytes = memory_bytes
+        with ExitStack() as stack:
+            stack.enter_context(subscriber.gateway.shared(_Places).taken())
+            self.decoder = self._bring(stack)
+            self.start = max(beginning.after, self.decoder.applied)
+            self.tables = self._found()
+            self.decoder.follow(self.tables)
+            self._stack = stack.pop_all()
+
+    @property
+    def connection(self) -> duck.Connection:
+        return self.decoder.connection
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.decoder.catalog
+
+    @property
+    def position(self) -> int:
+        return self.decoder.position
+
+    @property
+    def time_us(self) -> int:
+        return self.decoder.time_us
+
+    def snapshot(self) -> list[str]:
+        return [rows_of(table) for table in self.tables]
+
+    def decode(self, limit: int | None) -> Decoded | None:
+        return self.decoder.decode(limit)
+
+    def close(self) -> None:
+        with interruption.undisturbed():
+            self._stack.close()
+
+    def _bring(self, stack: ExitStack) -> Decoder:
+        beginning = self._beginning
+        text = positions.position_text(self._timeline.name, beginning.after)
+        is_strict = beginning.is_exact and not beginning.with_snapshot
+        for base in self._bases():
+            with ExitStack() as attempt:
+                decoder = self._open(attempt, base)
+                with interruption.woken_by_stop(partial(duck.interrupt, decoder.connection)):
+                    decoder.begin(base, copies=is_strict)
+                    decoder.advance(beginning.after)
+                    if decoder.position < beginning.after:
+                        raise positions.ahead(text)
+                    while not is_strict and not decoder.settle():
+                        wait(self._subscriber.gateway, self._timeline)
+                if decoder.knows_rows:  # Else the backup was taken in the middle of a change of definitions.
+                    stack.enter_context(attempt.pop_all())
+                    return decoder
+        raise positions.expired(text)
+
+    def _bases(self) -> Iterator[BaseBackup]:
+        """Those from which it may begin, the best first."""
+        timeline, beginning = self._timeline, self._beginning
+        while not (ids := timeline.base_ids()) and not beginning.is_exact:
+            wait(self._subscriber.gateway, timeline)  # The first one is being taken.
+        bases = map(timeline.base, reversed(ids))
+        return (base for base in bases if base.end <= beginning.after or not beginning.is_exact)
+
+    def _open(self, stack: ExitStack, base: BaseBackup) -> Decoder:
+        scratch = self._subscriber.gateway.scratch.path
+        path = scratch / f"subscription-{uuid.uuid4().hex}"
+        stack.callback(shutil.rmtree, path, ignore_errors=True)
+        # With one thread DuckDB picks the same of several rows that are alike each time, also for an older WAL.
+        replayed = stack.enter_context(Replayed.open(self._timeline, base, path, 1, f"{self._memory_bytes}B"))
+        changes = stack.enter_context(Changes(self._timeline, base.start, scratch))
+        return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
+
+    def _found(self) -> list[Table]:
+        decoder = self.decoder
+        for key, table in zip(self._subscriber.keys, decoder.tables, strict=True):
+            if table is None and key in decoder.catalog.grouped:
+                raise over_groups(key)
+            if table is None:
+                raise missing(key, positions.position_text(self._timeline.name, self.start))
+        self._subscriber.check_past(decoder.catalog)
+        return [table for table in decoder.tables if table is not None]
+
+
+def wait(gateway: Gateway, timeline: Timeline) -> None:
+    """Return when it is worth asking the archive again. Raises errors.Error."""
+    time.sleep(LOOK_S)
+    interruption.check()
+    check_timeline(gateway, timeline)
+
+
+def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
+    """Raise OperationalError if nothing more will come into a timeline."""
+    if gateway.catalog.archive.timeline != timeline.name:
+        raise OperationalError(
+            "the archive was disabled or has started a new timeline",
+            sqlstate="55000",
+            hint="Once an archive is configured, start over with SUBSCRIBE TO … WITH SNAPSHOT.",
+        )
+
+
+def missing(key: Key, position: str) -> ProgrammingError:
+    """That a table is not there where a subscription begins."""
+    return ProgrammingError(
+        f"table {shown_name(*key)} does not exist at position '{position}'",
+        sqlstate="42P01",
+        hint="Start with SUBSCRIBE TO … WITH SNAPSHOT.",
+    )
+
+
+def over_groups(key: Key) -> OperationalError:
+    """That a position in one log does not fit a table whose rows are in groups."""
+    return OperationalError(
+        f"table {shown_name(*key)} has become distributed, so its earlier positions no longer apply",
+        sqlstate="55000",
+        hint="Start over with SUBSCRIBE TO … WITH SNAPSHOT.",
+    )
+
+
+def shown_name(schema: str, name: str) -> str:
+    """That of a table, in rows and messages."""
+    return written([name] if schema.lower() == "main" else [schema, name])

@@ -1,0 +1,259 @@
+"""The archived logs of a database and of its replication groups, merged into one order.
+
+Commit times respect causality, also between nodes (`proxy/node/carried_time.py`). A distributed transaction counts from
+its decision, which comes after all that it has waited for and before all that waited for it. Its other parts commit
+later, and are looked for ahead. So a time says exactly which transactions have been read, as in a restore.
+Promises: a transaction is given whole, and only when no log can bring an earlier one. All methods raise errors.Error.
+Leaves to others: whether the logs have the rows that are wanted (`captured.py`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator
+from pathlib import Path
+from typing import cast
+
+from ...backup.outlines import group_location, outlines_from
+from ...backup.replaying import catalog_in
+from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
+from ...catalog.model import Catalog
+from ...errors import OperationalError
+from ...lazy import dataclass
+from ...storage import interruption
+from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
+from ...storage.archive.objects import Objects
+from ...storage.archive.timeline import BaseBackup, Timeline, timelines
+from ...storage.operations import Operation
+from ...storage.rows import unpacked
+from ...transactions.distributed.names import decider_of, prepared_in
+from ...transactions.distributed.steps import HOME
+from ...types import Row
+
+_KEPT_BYTES = 1 << 20
+"""The captured rows of a larger commit are read again when they are needed."""
+
+
+@dataclass(slots=True)
+class Entry:
+    """A change in one log. decides, ends: the name of a distributed transaction that it decides, or is a part of."""
+
+    log: str
+    change: Change
+    key: int
+    kept: list[Operation] | None = None
+    decides: str = ""
+    ends: str = ""
+
+    def captured(self) -> Iterable[Operation]:
+        """Its CAPTURED directives."""
+        if self.kept is None and isinstance(self.change, Commit):
+            return self.change.parts.captured()
+        return self.kept or ()
+
+
+class Log:
+    """That of one database, after a key: a time if `is_time`, otherwise a position. base: to begin with, if any.
+
+    catalog: as of the entries that were taken; None if the log does not go back so far.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        timeline: Timeline,
+        base: BaseBackup | None,
+        after: int,
+        scratch: Path,
+        *,
+        is_time: bool,
+    ) -> None:
+        self.name = name
+        self.timeline = timeline
+        self.entries: deque[Entry] = deque()
+        self.parts: dict[str, Entry] = {}
+        """Those of the entries that end distributed transactions, by name, until they are given."""
+        self._after = after
+        self._is_time = is_time
+        start = base.start if base else min((one.after for one in timeline.segments()), default=0)
+        self._changes = Changes(timeline, start, scratch)
+        self._catalog: Catalog | bytes | None = base.catalog if base else None
+        self._catalog_position = base.catalog_position if base else 0
+        self.time_us = base.end_us if base else 0
+
+    @property
+    def catalog(self) -> Catalog | None:
+        if isinstance(self._catalog, bytes):
+            self._catalog = catalog_in(self._catalog)
+        return self._catalog
+
+    @property
+    def horizon(self) -> int:
+        """The smallest key that an entry may have which was not taken."""
+        return self.entries[0].key if self.entries else self._reached + 1
+
+    @property
+    def _reached(self) -> int:
+        return self._changes.until_us if self._is_time else self._changes.position
+
+    def read(self, limit: int | None = None) -> bool:
+        """Read one more entry, if the archive has it; whether it has. limit: a key after which none is needed."""
+        for change in self._changes.read(until=lambda: limit is not None and self._reached >= limit):
+            entry = Entry(self.name, change, change.time_us if self._is_time else change.position)
+            if entry.key <= self._after:
+                self._pass(change)
+                interruption.check()
+                continue
+            if isinstance(change, Commit):
+                self._describe(entry, change)
+            self.entries.append(entry)
+            return True
+        if not self.entries:
+            self.time_us = max(self.time_us, self._changes.until_us)
+        return False
+
+    def take(self) -> Entry:
+        """Remove the first entry."""
+        entry = self.entries.popleft()
+        self._pass(entry.change)
+        return entry
+
+    def _pass(self, change: Change) -> None:
+        self.time_us = max(self.time_us, change.time_us)
+        if isinstance(change, CatalogChange) and change.position > self._catalog_position:
+            self._catalog = change.data
+
+    def _describe(self, entry: Entry, commit: Commit) -> None:
+        if commit.size_bytes <= _KEPT_BYTES:
+            entry.kept = list(commit.parts.captured())
+        for operation in entry.captured() if self._is_time else ():
+            if table_of(operation) == PREPARED_TABLE:
+                ((_, entry.ends),) = _rows(operation)
+                self.parts[entry.ends] = entry
+            elif table_of(operation) == DECISIONS_TABLE and self.name != HOME:
+                decided = (name for weight, name, commits, _ in _rows(operation) if weight > 0 and commits)
+                entry.decides = next(decided, entry.decides)
+
+
+class MergedLogs:
+    """That of the metadata group, and after `follow` those of other groups. position: up to which all is taken.
+
+    key_file: of the archive. wait: returns when it is worth asking the archive again.
+    """
+
+    def __init__(self, home: Log, after: int, key_file: str, scratch: Path, wait: Callable[[], None]) -> None:
+        self.logs = {HOME: home}
+        self.position = after
+        self._key_file = key_file
+        self._scratch = scratch
+        self._wait = wait
+        self._late: set[str] = set()
+        """The groups that may have decided transactions before they captured their decisions."""
+
+    def follow(self, groups: Collection[str]) -> None:
+        """From the position on, read these groups. One without tables has no part in any transaction."""
+        self.logs = {name: log for name, log in self.logs.items() if name == HOME or name in groups}
+        for name in set(groups) - self.logs.keys():
+            while (log := self._open(name)) is None:
+                self.check_exists(name)
+                self._wait()
+            self.logs[name] = log
+            if log.catalog is None or not log.catalog.archive.capture:
+                self._late.add(name)
+
+    def trust(self) -> None:
+        """Nothing before the position is wanted, so it does not matter what the groups have captured until then."""
+        self._late = {
+            name for name, log in self.logs.items() if not (log.catalog and log.catalog.archive.capture)
+        }
+
+    def peek(self, limit: int | None) -> list[Entry]:
+        """The entries with the next key, up to a limit; none if a log has yet to show that it has no earlier one."""
+        while True:
+            log = min(self.logs.values(), key=lambda one: (one.horizon, bool(one.entries)))
+            key = log.horizon
+            self.position = max(self.position, key - 1 if limit is None else min(key - 1, limit))
+            if limit is not None and key > limit:
+                return []
+            if log.entries:
+                return [one.entries[0] for one in self.logs.values() if one.entries and one.horizon == key]
+            if not log.read(limit) and log.horizon == key:
+                return []
+
+    def take_commits(self, firsts: Collection[Entry], wanted: Collection[str]) -> list[Entry] | None:
+        """Take commits that `peek` has given. Returns their parts in the wanted logs; None if one is missing yet."""
+        names = [(entry.decides, group.lower()) for entry in firsts for group in prepared_in(entry.decides)]
+        needed = [(name, self.logs[group]) for name, group in names if group in wanted]
+        for name, log in needed:
+            while name not in log.parts:
+                if not log.read():
+                    return None
+        parts = [log.parts.pop(name) for name, log in needed]
+        for entry in firsts:
+            log = self.logs[entry.log]
+            log.take()
+            is_left = log.parts.pop(entry.ends, None) is not None
+            if entry.decides or not entry.ends:
+                parts.append(entry)
+            elif entry.log not in map(str.lower, prepared_in(entry.ends)):
+                raise _lacks(entry.log, "has a transaction whose coordinator was not upgraded yet")
+            elif is_left and entry.log in wanted and decider_of(entry.ends).lower() in self._late:
+                raise _lacks(decider_of(entry.ends), "was not capturing when it decided a transaction")
+            self.position = max(self.position, entry.key)
+        return [one for one in parts if one.log in wanted]
+
+    def check_exists(self, name: str) -> None:
+        """Raise OperationalError if nothing more will come into the log of a group."""
+        timeline, log = self.logs[HOME].timeline, self.logs.get(name)
+        if all(group.name.lower() != name for group in outlines_from(timeline, None)[0].groups):
+            raise _lacks(name, "was dropped before it had archived all its commits")
+        if log is not None and timelines(log.timeline.objects)[-1].name != log.timeline.name:
+            raise _lacks(name, "has started a new timeline")
+
+    def _open(self, name: str) -> Log | None:
+        """The log of a group, once it goes as far as the position."""
+        home = self.logs[HOME].timeline
+        groups = (group for outline in outlines_from(home, self.position) for group in outline.groups)
+        if (id_ := next((one.id for one in groups if one.name.lower() == name), None)) is None:
+            return None
+        location = group_location(home.objects.location, home.name, id_)
+        found = timelines(Objects.open(location, self._key_file or None).patient(interruption.check))
+        if not found or not found[-1].segments():
+            return None
+        base = base_before(found[-1], self.position, is_time=True)
+        log = Log(name, found[-1], base, self.position, self._scratch, is_time=True)
+        while not log.read(self.position) and log.horizon <= self.position:
+            self.check_exists(name)
+            self._wait()
+        return log
+
+
+def base_before(timeline: Timeline, key: int, *, is_time: bool) -> BaseBackup | None:
+    """The last base backup that had ended by a time or a position."""
+    bases = map(timeline.base, reversed(timeline.base_ids()))
+    return next((one for one in bases if (one.end_us if is_time else one.end) <= key), None)
+
+
+def table_of(captured: Operation) -> tuple[str, str]:
+    """The key of the table that a CAPTURED directive has rows of."""
+    schema, name, *_ = captured.parameters or ()
+    return schema, name
+
+
+def values_of(captured: Operation) -> list[Row]:
+    """The rows of a CAPTURED directive that has them as a parameter."""
+    return cast("list[Row]", [*(captured.parameters or ())][2])
+
+
+def _rows(captured: Operation) -> Iterator[Row]:
+    if captured.rows is None:
+        return iter(values_of(captured))
+    return (tuple(row.values()) for batch in unpacked(captured.rows.data) for row in batch.to_pylist())
+
+
+def _lacks(group: str, problem: str) -> OperationalError:
+    return OperationalError(
+        f'the change stream is incomplete: replication group "{group}" {problem}',
+        sqlstate="72000",
+        hint="Start over with SUBSCRIBE TO … WITH SNAPSHOT.",
+    )

@@ -1,0 +1,65 @@
+"""Who may follow tables: who may read them now, and might at the positions that he is told of.
+
+So nobody gets rows that he never could read, or the past of another table of the same name.
+Roles and their members are always those of now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...access.rights import TableRight
+from ...access.roles import RELATION
+from ...catalog.model import Catalog
+from ...catalog.uncommitted import Key
+from ...errors import ProgrammingError
+from ...executor.privileges.refusals import denied_on
+from ...gateway.gateway import Gateway
+from ...gateway.services.sessions import Client
+from ...lazy import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Subscriber:
+    """A client with the tables that it follows. Its methods raise errors.Error where it may not."""
+
+    gateway: Gateway
+    client: Client
+    keys: Sequence[Key]
+
+    def check(self, then: Catalog | None = None) -> None:
+        """By the grants in force. then: the catalog where it reads, whose grants count for tables that are gone."""
+        if (role := self._role()) is None:
+            return
+        for key in self.keys:
+            if self.gateway.catalog.listed_table(*key) is None:
+                if then is not None and then.listed_table(*key) is not None:
+                    self._check_in(role, key, then)
+            elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
+                raise denied_on(key, TableRight.SELECT)
+
+    def check_past(self, then: Catalog) -> None:
+        """By the grants of a catalog of the past, or of the one before what is uncommitted in it."""
+        if (role := self._role()) is None:
+            return
+        settled = then if then.uncommitted is None else then.uncommitted.levels[0].before
+        for key in self.keys:
+            known = settled if settled.listed_table(*key) is not None else then
+            if known.listed_table(*key) is not None:
+                self._check_in(role, key, known)
+
+    def _role(self) -> str | None:
+        """None for a client that may read everything."""
+        control = self.gateway.access
+        if control.may_everything(self.client) or not control.has_users:
+            return None
+        return control.check_same(self.client).name
+
+    def _check_in(self, role: str, key: Key, then: Catalog) -> None:
+        rules = then.access.with_roles_of(self.gateway.access.rules)
+        if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
+            raise ProgrammingError(
+                f"permission denied for table {'.'.join(key)} as of that position",
+                sqlstate="42501",
+                hint="Start after the GRANT, for example with SUBSCRIBE TO … WITH SNAPSHOT.",
+            )

@@ -1,0 +1,143 @@
+"""Runs operations on the private copy, and catches the rows that they add to some tables and remove from them.
+
+Leaves to others: which tables, and when their shards tell the truth about them (`decoder.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby
+
+from ...catalog.model import Table
+from ...gateway.gateway import Gateway
+from ...gateway.participants import reach
+from ...gateway.participants.row_changes import BEFORE_NEW_ROWS, RowChanges
+from ...gateway.shards.names import table_on, use_shard
+from ...parser.target import name_of_target
+from ...storage import duck, interruption, settings
+from ...storage.archive.changes import Commit
+from ...storage.operations import MOST_JOINED, RUN_PREPARED, Operation, apply, expanded, joined
+from ...storage.rows import CHUNK_BYTES
+from ...types import quote_identifier
+from .caught import Caught
+
+_Numbered = tuple[int, Operation]
+"""An operation, behind the number of its commit among those that are run together."""
+
+
+class Replay:
+    """The one connection to the private copy on which this is done. All methods raise errors.Error."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self.connection = gateway.instance.cursor()
+        self._shard: int | None = None
+        settings.settle(self.connection)
+
+    def run(self, commits: Sequence[Commit], catching: Sequence[Caught]) -> None:
+        """Run commits, and catch their rows under their places in the list."""
+        for shard, operations in _by_shard(self.connection, commits):
+            if shard != self._shard:
+                use_shard(self.connection, shard)
+                self._shard = shard
+            here = {one.table.key: one for one in catching if shard in one.table.placements}
+            target_of = self._targets(here)
+            for key, some in groupby(operations, key=lambda one: target_of(one[1])):
+                if key is None:
+                    for operation in joined(operation for _, operation in some):
+                        interruption.check()
+                        apply(self.connection, operation)
+                else:
+                    self._catch(here[key], shard, some)
+
+    def execute(self, sql: str) -> None:
+        """Run a statement."""
+        duck.execute(self.connection, sql)
+
+    def _defined(self, caught: Caught) -> Table:
+        return self._gateway.catalog.tables[caught.table.key]
+
+    def _targets(self, here: dict[tuple[str, str], Caught]) -> Callable[[Operation], tuple[str, str] | None]:
+        """What tells of an operation which of these tables it changes, if any."""
+        schemas = {one.name.lower() for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
+
+        def target_of(operation: Operation) -> tuple[str, str] | None:
+            sql = operation.sql[: operation.head or None]
+            name = name_of_target(sql) if here and reach.verb_of(sql) is not None else None
+            if name is None:
+                return None
+            # Of two parts the first is the database, unless it is a schema. Our own is on every shard.
+            has_schema = len(name) > 2 or (len(name) == 2 and name[0].lower() in {*schemas, "duckraft"})
+            key = (name[-2].lower() if has_schema else "main", name[-1].lower())
+            return key if key in here else None
+
+        return target_of
+
+    def _catch(self, caught: Caught, shard: int, operations: Iterable[_Numbered]) -> None:
+        has_numbers = all(column.name.lower() != "rowid" for column in self._defined(caught).columns)
+        for is_listed, some in groupby(operations, key=lambda one: has_numbers and _lists_rows(one[1])):
+            waiting = list(some)
+            step = MOST_JOINED if is_listed else 1
+            for start in range(0, len(waiting), step):
+                interruption.check()
+                self.execute("BEGIN")
+                if is_listed:
+                    self._catch_listed(caught, shard, waiting[start : start + step])
+                else:
+                    self._catch_one(caught, shard, *waiting[start])
+                self.execute("COMMIT")
+
+    def _catch_listed(self, caught: Caught, shard: int, inserts: Sequence[_Numbered]) -> None:
+        """Many small inserts at once: the order of the new rows tells whose they are."""
+        changes = [change for change, operation in inserts for _ in range(reach.listed_rows(operation))]
+        for operation in joined(operation for _, operation in inserts):
+            apply(self.connection, operation)
+        table = table_on(shard, caught.table.schema, caught.table.name)
+        caught.add(
+            f"SELECT * FROM (SELECT unnest(CAST('{changes}' AS INTEGER[])), 1) POSITIONAL JOIN"
+            f" (SELECT {_listed(caught.table)} FROM {table} WHERE rowid > {BEFORE_NEW_ROWS} ORDER BY rowid)"
+        )
+
+    def _catch_one(self, caught: Caught, shard: int, change: int, operation: Operation) -> None:
+        changes = RowChanges(
+            self._gateway, self.connection, self._defined(caught), shard, caught.table.columns
+        )
+        changes.note(operation, has_settings=False)
+        apply(self.connection, operation)
+        caught.add(f"SELECT {change}, * FROM ({changes.query(caught.table.columns)})")
+        changes.close()
+
+
+def rows_of(table: Table) -> str:
+    """A query for all rows of a table in a private copy."""
+    places = (table_on(home, table.schema, table.name) for home in table.homes)
+    return " UNION ALL ".join(f"SELECT {_listed(table)} FROM {place}" for place in places)
+
+
+def _listed(table: Table) -> str:
+    return ", ".join(quote_identifier(column.name) for column in table.columns)
+
+
+def _lists_rows(operation: Operation) -> bool:
+    """Whether it is an INSERT that adds just the rows which it lists."""
+    return bool(operation.head) and operation.sql[:11].upper() == "INSERT INTO"
+
+
+def _by_shard(
+    connection: duck.Connection, commits: Sequence[Commit]
+) -> Iterator[tuple[int, list[_Numbered]]]:
+    """Their operations, as many of one shard together as memory allows. No shard reads another."""
+    waiting: dict[int, list[_Numbered]] = {}
+    size_bytes = 0
+    for number, commit in enumerate(commits):
+        for shard, logged in commit.operations():
+            if logged.sql == RUN_PREPARED:  # It reads rows that the waiting operations may insert.
+                yield from waiting.items()
+                waiting, size_bytes = {}, 0
+            for operation in expanded(connection, logged):
+                waiting.setdefault(shard, []).append((number, operation))
+                size_bytes += len(operation.sql) + (0 if operation.rows is None else len(operation.rows.data))
+                if size_bytes > CHUNK_BYTES:
+                    yield from waiting.items()
+                    waiting, size_bytes = {}, 0
+    yield from waiting.items()

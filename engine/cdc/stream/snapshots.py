@@ -1,0 +1,46 @@
+"""The rows that tables of a cluster had at a time, from a point-in-time restore into the scratch directory."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...backup.clusters import ClusterArchive
+from ...backup.outlines import outlines_from
+from ...backup.restoring import Target, choose
+from ...backup.scratch_database import scratch_place
+from ...consensus.coordination.outline import group_in
+from ...storage import rows
+from ...transactions.distributed.steps import HOME
+from .replayed_rows import rows_of
+
+if TYPE_CHECKING:
+    from ...catalog.uncommitted import Key
+    from ...gateway.gateway import Gateway
+    from ...storage.archive.timeline import Timeline
+    from .caught import Caught
+
+
+def read_snapshot(
+    gateway: Gateway,
+    timeline: Timeline,
+    time_us: int,
+    tables: Sequence[Caught],
+    owners: Mapping[Key, Collection[str]],
+) -> None:
+    """Fill these with the rows of their tables. owners: the groups that together have each row once."""
+    target = Target(time_us)
+    archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
+    with scratch_place(gateway) as place:
+        place.restore(*choose(timeline.objects, target, timeline.name), target)
+        outlines = outlines_from(timeline, time_us)
+        groups = archive.restore_groups(place.path, time_us, outlines, place.threads, place.memory_limit)
+        paths = {HOME: place.path} | {one.name.lower(): group_in(place.folder, one) for one in groups}
+        for name in set[str]().union(*owners.values()):
+            with place.opened(paths[name]) as past, past.asking() as connection:
+                for caught in (one for one in tables if name in owners[one.table.key]):
+                    table = replace(caught.table, placements=past.catalog.tables[caught.table.key].placements)
+                    types = [one.type for one in table.columns]
+                    for chunk in rows.rows_of(connection, f"SELECT 1, * FROM ({rows_of(table)})", types):
+                        caught.add_chunk(0, chunk)

@@ -1,0 +1,157 @@
+"""What SUBSCRIBE does before its first row: which tables it means, and where in the archive it begins and ends."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from functools import partial
+
+from ...backup.archiver import Archiver
+from ...catalog.capture import capture_setting, is_streamed, streamed_keys
+from ...catalog.uncommitted import Key
+from ...cluster.forwarding import forwarding
+from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import LIVE, Result
+from ...gateway.services.access_control import EMBEDDED
+from ...gateway.services.sessions import Client
+from ...parser.lexer import significant
+from ...parser.names import folded
+from ...parser.statement import Statement
+from ...parser.subscribe import ASK_POSITION, LEADING, Subscribe, parse_names, parse_subscribe, written
+from ...parser.target import name_of_target
+from ...storage.archive.timeline import Timeline
+from ...types import Column, Parameters, quote_identifier
+from .copies import wait
+from .feed import Beginning
+from .positions import is_time, parse_position, position_text
+from .privileges import Subscriber
+from .subscription import Subscription
+
+
+def subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run one. Raises errors.Error."""
+    gateway = context.gateway
+    if context.client.protocol not in (EMBEDDED, "lines") and not context.client.node:
+        raise NotSupportedError(
+            "SUBSCRIBE requires the line protocol",
+            hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
+        )
+    if statement.object_kind == "POSITION" and len(significant(statement.text)) < 3:
+        archiver = gateway.shared(Archiver)
+        name = archiver.timeline().name
+        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
+    if context.connections.transactions.explicit is not None:
+        raise ProgrammingError(
+            "SUBSCRIBE cannot run inside a transaction", sqlstate="25001", hint="Commit or roll back first."
+        )
+    if statement.object_kind == "POSITION":
+        return _positions_of(context, parse_names(statement.text, 3))
+    asked = parse_subscribe(statement.text, parameters)
+    forwarding.catch_up(context)
+    keys = [_key(context, name, is_past=asked.position is not None) for name in asked.names]
+    if len(set(keys)) < len(keys):
+        raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")
+    subscriber = Subscriber(gateway, context.client, keys)
+    subscriber.check()
+    timeline = gateway.shared(Archiver).timeline()
+    beginning, until = _bounds(context, asked, keys, timeline)
+    ask_capture = partial(_ask_capture, gateway, keys)
+    source = Subscription(
+        subscriber, timeline, beginning, until, ask_capture, as_texts=context.wants_arrow is not None
+    )
+    return Result(source.columns, LIVE, source=source, on_close=source.close)
+
+
+def _bounds(
+    context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
+) -> tuple[Beginning, int | None]:
+    """Where a subscription begins, and where it ends."""
+    gateway = context.gateway
+    given = None if asked.position is None else parse_position(asked.position, timeline.name)
+    is_distributed = any(key in gateway.catalog.grouped for key in keys)
+    by_time = is_distributed if asked.position is None else is_time(asked.position)
+    while given is None and not timeline.base_ids():
+        wait(gateway, timeline)  # The first one is being taken.
+    now = 0
+    if given is None or asked.until_now:
+        with closing(context.run(_asking(gateway, keys), None)) as result:
+            now = parse_position(result.fetchall()[0][by_time], timeline.name)
+    else:
+        _ask_capture(gateway, keys)
+    beginning = Beginning(now if given is None else given, given is not None, asked.with_snapshot, by_time)
+    return beginning, now if asked.until_now else None
+
+
+def _asking(gateway: Gateway, keys: Sequence[Key]) -> str:
+    """What has the primary capture those of some tables that exist, and tell the position."""
+    names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
+    return f"{ASK_POSITION} OF {', '.join(names)}"
+
+
+def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
+    if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
+        with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
+            session.execute(_asking(gateway, keys)).close()
+
+
+def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
+    """SUBSCRIBE POSITION OF, on the primary."""
+    gateway = context.gateway
+    archiver = gateway.shared(Archiver)
+    name = archiver.timeline().name
+    keys = [_key(context, one, is_past=False) for one in names]
+    Subscriber(gateway, context.client, keys).check()
+    is_distributed = any(key in gateway.catalog.grouped for key in keys)
+    _capture(gateway, keys, is_needed=is_distributed)
+    if is_distributed:
+        archiver.flush_groups()  # This node's clock then passes all their commits.
+    end = archiver.flush()
+    if is_distributed:
+        archiver.flush_groups()
+    row = position_text(name, end.last), position_text(name, end.until_us, is_time=True)
+    return Result((LEADING[0], Column("_distributed_position", "VARCHAR")), "SELECT", rows=[row], rowcount=1)
+
+
+def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
+    """Have these tables captured. Local ones can do without, if long transactions or older nodes are in the way."""
+
+    def with_them(setting: str) -> str:
+        kept = (key for key in streamed_keys(setting) if gateway.catalog.listed_table(*key))
+        return capture_setting({*kept, *keys})
+
+    can_capture = gateway.catalog.standby is None and (
+        is_needed or gateway.transactions.prepared.may_log_once()
+    )
+    while can_capture and not all(is_streamed(gateway.catalog, key) for key in keys):
+        try:
+            gateway.shared(Archiver).capture(with_them)
+        except LockTimeoutError:
+            if not is_needed:
+                return
+            wait(gateway, gateway.shared(Archiver).timeline())
+
+
+def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
+    """That of the table which a name means in the session. is_past: a superuser may name one that is gone."""
+    gateway = context.gateway
+    insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
+    meant = name_of_target(context.as_meant(insert)) or name
+    schema, last = gateway.schema_and_name(meant)
+    key = (schema.lower(), last.lower())
+    if gateway.is_elsewhere(meant) or (len(meant) == 1 and folded(last) in context.temporaries):
+        raise _no_table(name)
+    if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
+        is_past and gateway.access.may_everything(context.client)
+    ):
+        raise _no_table(name)
+    return key
+
+
+def _no_table(name: tuple[str, ...]) -> ProgrammingError:
+    return ProgrammingError(
+        f"table {written(name)} does not exist",
+        sqlstate="42P01",
+        hint="SUBSCRIBE does not support views, temporary tables or attached tables. SHOW TABLES lists the tables.",
+    )

@@ -1,0 +1,323 @@
+"""One subscription: its rows come from a feed, as they are asked for.
+
+It reads captured rows where the log has them, and otherwise a private copy, until the log has them again.
+Promises: all work is done in the reader's thread, so a slow reader holds nobody up. No row is given out without the
+right to read its table. Whatever ends it takes the copy away.
+Leaves to others: the statement (`statement.py`), and the feeds (`captured.py`, `copies.py`).
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import groupby
+from operator import itemgetter
+
+from ...catalog.capture import is_streamed
+from ...catalog.model import Table
+from ...errors import Error, ProgrammingError, QueryCanceledError
+from ...gateway.results.row_source import BATCH_ROWS
+from ...parser.subscribe import GOES_ON, LEADING, RowKind, written
+from ...storage import duck, interruption
+from ...storage.archive.changes import Change, Commit
+from ...storage.archive.timeline import Timeline, moment
+from ...storage.error_monitor import OUT_OF_MEMORY
+from ...storage.returning import texts
+from ...types import Column, Row
+from . import copies, net_changes, positions
+from .captured import CapturedFeed, UncapturedError
+from .copies import Copy, check_timeline, over_groups, shown_name
+from .feed import LOOK_S, Beginning, Decoded, Feed, definition_of, is_changing
+from .privileges import Subscriber
+
+PROGRESS_S = 10.0
+"""How long no row may come."""
+
+_ASK_S = 10.0
+"""How often one that reads a copy asks again for its tables to be captured."""
+LEAST_MEMORY_BYTES = 256 << 20
+"""Of a copy. It has more if that is less than its share of what the database has."""
+
+
+class Subscription:
+    """A `RowSource` whose `fetchmany` waits until there is a row. Any thread may close it. Raises errors.Error.
+
+    until: the position at which it ends; None for never. as_texts: moments and intervals come as texts, which have all
+    their values. ask_capture: has the primary capture the tables, if it can.
+    """
+
+    def __init__(
+        self,
+        subscriber: Subscriber,
+        timeline: Timeline,
+        beginning: Beginning,
+        until: int | None,
+        ask_capture: Callable[[], None],
+        *,
+        as_texts: bool,
+    ) -> None:
+        self._subscriber = subscriber
+        self._timeline = timeline
+        self._until = until
+        self._ask_capture = ask_capture
+        self._is_time = beginning.is_time
+        self._uncaptured_until = 0
+        self._tables: list[Table] = []
+        self._working = threading.RLock()
+        self._woken = threading.Event()
+        self._is_closed = False
+        self._ready: list[Row] = []
+        self._most_memory_bytes = subscriber.gateway.transactions.memory.limit_bytes or sys.maxsize
+        self._memory_bytes = max(self._most_memory_bytes // copies.MOST, LEAST_MEMORY_BYTES)
+        self._feed = self._open(beginning)
+        self._tables = self._feed.tables
+        self._names = [shown_name(table.schema, table.name) for table in self._tables]
+        own = [
+            Column(column.name if len(self._tables) == 1 else f"{name}.{written([column.name])}", column.type)
+            for name, table in zip(self._names, self._tables, strict=True)
+            for column in table.columns
+        ]
+        self.columns = (*LEADING, *own)
+        types = as_texts and texts(own)
+        self._types = [""] * len(own) if isinstance(types, bool) else types
+        self._batches = self._all_rows(beginning)
+
+    def fetchmany(self, size: int) -> list[Row]:
+        """Up to `size` more rows; none at the end."""
+        with self._working:
+            self._check()
+            if not self._ready:
+                try:
+                    with interruption.woken_by_stop(self._wake):
+                        self._ready = next(self._batches, [])
+                except Error:
+                    self._check_open()
+                    raise
+            rows, self._ready = self._ready[:size], self._ready[size:]
+            return rows
+
+    def fetchall(self) -> list[Row]:
+        """All rows up to the end, which only one with UNTIL has."""
+        if self._until is None:
+            raise ProgrammingError(
+                "cannot fetch all rows of an unbounded subscription",
+                sqlstate="55000",
+                hint="Fetch rows as they arrive, or use UNTIL NOW.",
+            )
+        return [row for rows in iter(lambda: self.fetchmany(BATCH_ROWS), []) for row in rows]
+
+    def close(self) -> None:
+        """End it, and take its copy away. Closing twice is fine."""
+        self._is_closed = True
+        while not self._working.acquire(timeout=0.01):
+            self._wake()
+        try:
+            self._feed.close()
+        finally:
+            self._working.release()
+
+    # Its feeds.
+
+    def _open(self, beginning: Beginning) -> Feed:
+        is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
+        if self._is_time or is_due:
+            try:
+                return CapturedFeed(self._subscriber, self._timeline, beginning, self._tables)
+            except UncapturedError:
+                pass
+        return self._new_copy(beginning)
+
+    def _needs_no_copy(self) -> bool:
+        """Whether it reads a copy, though the log has all changes from here on."""
+        feed = self._feed
+        if (
+            not isinstance(feed, Copy)
+            or feed.position < self._uncaptured_until
+            or not feed.decoder.is_settled
+        ):
+            return False
+        catalog = feed.catalog
+        return all(
+            key in catalog.tables and is_streamed(catalog, key) and not is_changing(catalog, key)
+            for key in self._subscriber.keys
+        )
+
+    # Its memory. DuckDB keeps there all that one UPDATE has changed, so the copy may need as much as the database had.
+
+    def _new_copy(self, beginning: Beginning) -> Copy:
+        while True:
+            try:
+                return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
+            except Error as error:
+                if not self._takes_more_after(error):
+                    raise
+
+    def _takes_more_after(self, error: Error) -> bool:
+        """Give the next copy more memory, if that may help and there is more."""
+        if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
+            return False
+        self._memory_bytes = self._most_memory_bytes
+        return True
+
+    # Its rows.
+
+    def _all_rows(self, beginning: Beginning) -> Iterator[list[Row]]:
+        """Those of one feed after another. A copy that runs out of memory between two transactions is made anew."""
+        anew: Beginning | None = replace(beginning, after=self._feed.start, is_exact=True)
+        if not beginning.with_snapshot:
+            yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
+        while True:
+            try:
+                for rows in self._rows_of_feed(with_snapshot=anew is not None and anew.with_snapshot):
+                    position, _, _, table, *_ = rows[-1]
+                    after = positions.parse_position(position, self._timeline.name)
+                    anew = Beginning(after, True, False) if table is None else None
+                    yield rows
+            except UncapturedError as error:
+                self._uncaptured_until, anew = error.position, Beginning(self._position, True, False)
+            except Error as error:
+                if anew is None or not isinstance(self._feed, Copy) or not self._takes_more_after(error):
+                    raise
+            else:
+                if self._is_over:
+                    return
+                anew = Beginning(self._position, True, False)
+            self._feed.close()
+            self._feed = self._open(anew)
+
+    @property
+    def _position(self) -> int:
+        feed = self._feed
+        return max(feed.position if self._until is None else min(feed.position, self._until), feed.start)
+
+    @property
+    def _is_over(self) -> bool:
+        return self._until is not None and self._position >= self._until
+
+    def _rows_of_feed(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
+        """Up to the end, or until a copy is no longer needed."""
+        feed = self._feed
+        if with_snapshot:
+            yield from self._snapshot()
+        told_at = asked_at = time.monotonic()
+        while self._is_over or not self._needs_no_copy():
+            decoded = feed.decode(self._until)
+            if decoded is not None:
+                end = self._end_at(decoded)
+                for rows in self._transactions(decoded, len(decoded.changes) - (end is not None)):
+                    yield rows
+                    told_at = time.monotonic()
+                if end is not None:
+                    raise end
+            is_over = decoded is None and self._is_over
+            if is_over or time.monotonic() >= told_at + PROGRESS_S:
+                yield [self._mark(RowKind.PROGRESS, self._head(self._position, feed.time_us))]
+                told_at = time.monotonic()
+            if is_over:
+                return
+            if isinstance(feed, Copy) and time.monotonic() >= asked_at + _ASK_S:
+                self._ask_capture()
+                asked_at = time.monotonic()
+            if decoded is None:
+                self._woken.wait(LOOK_S)
+                interruption.check()
+                check_timeline(self._subscriber.gateway, self._timeline)
+            self._check()
+
+    def _snapshot(self) -> Iterator[list[Row]]:
+        feed = self._feed
+        head = self._head(feed.start, feed.time_us)
+        for rows in self._fetched([*map(net_changes.snapshot, feed.tables, feed.snapshot())]):
+            yield [self._row(head, row) for row in rows]
+        yield [self._mark(RowKind.COMMIT, head)]
+
+    def _transactions(self, decoded: Decoded, count: int) -> Iterator[list[Row]]:
+        """The rows of each of the first changes that has some, with a mark behind them."""
+        current, head = None, ()
+        for fetched in self._fetched(decoded.queries) if decoded.queries else ():
+            rows: list[Row] = []
+            for number, some in groupby((row for row in fetched if row[0] < count), key=itemgetter(0)):
+                if number != current:
+                    rows += [] if current is None else [self._mark(RowKind.COMMIT, head)]
+                    current, head = number, self._head_of(decoded.changes[number])
+                rows += [self._row(head, row) for row in some]
+            if rows:
+                yield rows
+        if current is not None:
+            yield [self._mark(RowKind.COMMIT, head)]
+
+    def _fetched(self, queries: Sequence[str]) -> Iterator[list[Row]]:
+        connection = self._feed.connection
+        duck.execute(connection, net_changes.side_by_side(self._tables, queries, self._types))
+        return iter(lambda: duck.guarded(lambda: connection.fetchmany(BATCH_ROWS)), [])
+
+    def _head_of(self, change: Change) -> Row:
+        transaction = change.transaction if isinstance(change, Commit) else ""
+        return self._head(change.position, change.time_us, transaction)
+
+    def _head(self, position: int, time_us: int, transaction: str = "") -> Row:
+        return self._text(position), moment(time_us), transaction or None
+
+    def _row(self, head: Row, fetched: Row) -> Row:
+        return (*head, self._names[fetched[1]], *fetched[2:])
+
+    def _mark(self, kind: RowKind, head: Row) -> Row:
+        return (*head, None, kind.value, *[None] * len(self._types))
+
+    def _text(self, position: int) -> str:
+        return positions.position_text(self._timeline.name, position, is_time=self._is_time)
+
+    # What ends it.
+
+    def _end_at(self, decoded: Decoded) -> Error | None:
+        """Why the last of some changes cannot be told, nor any behind it."""
+        last = decoded.changes[-1]
+        if decoded.redefined is not None:
+            return self._redefined(decoded.redefined, last.position)
+        try:
+            if not isinstance(last, Commit):
+                self._subscriber.check_past(self._feed.catalog)
+        except Error as error:
+            return error
+        return None
+
+    def _redefined(self, table: Table, position: int) -> Error:
+        name, catalog, text = (
+            shown_name(table.schema, table.name),
+            self._feed.catalog,
+            self._text(position),
+        )
+        if table.key in catalog.grouped and not self._is_time:
+            return over_groups(table.key)
+        now = catalog.listed_table(*table.key)
+        if now is None:
+            problem = f"table {name} was dropped or renamed"
+        elif self._is_time and definition_of(now) == definition_of(table):
+            problem = f"distributed table {name} was altered, or written by a transaction that ran DDL"
+        else:
+            problem = f"the columns or the key of table {name} have changed"
+        skipped = "those committed while it ran" if self._is_time else "the rows modified together with it"
+        return ProgrammingError(
+            problem,
+            sqlstate="42P01" if now is None else "42P16",
+            detail=f"{GOES_ON}'{text}'. All earlier changes were delivered, but not {skipped}.",
+            hint=f"Resume with SUBSCRIBE TO … FROM '{text}'. Add WITH SNAPSHOT if you need those rows.",
+        )
+
+    def _check(self) -> None:
+        interruption.check()
+        self._check_open()
+        self._subscriber.check(self._feed.catalog)
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise QueryCanceledError(
+                "subscription canceled because its session ended", sqlstate="57P01"
+            ) from None
+
+    def _wake(self) -> None:
+        self._woken.set()
+        duck.interrupt(self._feed.connection)

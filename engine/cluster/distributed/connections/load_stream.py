@@ -1,0 +1,94 @@
+"""A replication group's end of a large load: the INSERT runs while its rows are still arriving.
+
+Promises: at most a few batches wait in memory, and none on disk. The statement reads all rows or fails, so it never
+takes an aborted stream for a complete one. When `finish` or `abort` returns, the session is free again.
+Leaves to others: the coordinator's end (`loads.py`), the connection (`proxy/node/sessions.py`).
+"""
+
+from __future__ import annotations
+
+import contextvars
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from typing import TYPE_CHECKING
+
+from ....errors import QueryCanceledError
+from ....executor.queries.channel import Channel
+from ....threads import start_thread
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....executor.context import Context
+    from ....gateway.results.result import Result
+
+_QUEUED_BATCHES = 4
+
+
+class LoadStream:
+    """Used by the thread that serves the connection; the statement has a thread of its own.
+
+    execute: runs the statement in the session of `context`. first: the rows that have already arrived.
+    Creating one waits until the statement has its locks and begins to read, or raises its errors.Error. The sender
+    therefore never fills the socket behind a lock wait, where a cancel request could not get through.
+    """
+
+    def __init__(
+        self, context: Context, execute: Callable[[pa.RecordBatchReader], Result], first: pa.RecordBatchReader
+    ) -> None:
+        import pyarrow as pa
+
+        self._batches: Channel[pa.RecordBatch] = Channel(_QUEUED_BATCHES, senders=1)
+        self._is_cut_off = False
+        self._is_started = threading.Event()
+        self._count: Future[int] = Future()
+        rows = pa.RecordBatchReader.from_batches(first.schema, self._read(first))
+        run = contextvars.copy_context().run
+        self._thread = start_thread(run, self._run, context, execute, rows, name="duckraft-load")
+        self._is_started.wait()
+        self.check()
+
+    def check(self) -> None:
+        """Raise the statement's errors.Error if it has failed."""
+        if self._count.done():
+            self.finish()
+
+    def put(self, batch: pa.RecordBatch) -> None:
+        """Pass rows on, waiting while the statement is behind. After a failure they are dropped."""
+        self._batches.put(batch)
+
+    def finish(self) -> int:
+        """No more rows come. Returns how many the statement has written, or raises its errors.Error."""
+        self._batches.done()
+        self._thread.join()
+        return self._count.result()
+
+    def abort(self) -> None:
+        """Make the statement fail, and wait for that."""
+        self._cut_off()
+        self._thread.join()
+
+    def _cut_off(self) -> None:
+        self._is_cut_off = True
+        self._batches.close()
+
+    def _read(self, first: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
+        self._is_started.set()
+        yield from first
+        yield from self._batches
+        if self._is_cut_off:
+            raise QueryCanceledError("canceling load: its rows stopped arriving")
+
+    def _run(
+        self, context: Context, execute: Callable[[pa.RecordBatchReader], Result], rows: pa.RecordBatchReader
+    ) -> None:
+        context.connections.on_interrupt.add(self._cut_off)
+        try:
+            self._count.set_result(execute(rows).rowcount)
+        except BaseException as error:  # Raised again by `finish`.
+            self._count.set_exception(error.with_traceback(None))
+        finally:
+            context.connections.on_interrupt.discard(self._cut_off)
+            self._cut_off()
+            self._is_started.set()

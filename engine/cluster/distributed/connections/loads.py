@@ -1,0 +1,85 @@
+"""The coordinator's end of a write that is fed with rows: sending them to the groups that store a shard.
+
+Promises: if the rows cannot all be sent, no group keeps any, and its session is ready for the next statement.
+Leaves to others: the group's end (`load_stream.py`), the transaction that the write belongs to (`remote.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from ....errors import Error
+from ....executor.remote.group_sessions import GroupSessions, primary_changed
+from ....storage import interruption
+from ....storage.rows import parts, without_views
+from .fan_out import at_once
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....gateway.services.groups import GroupSession
+    from ....types import Parameters
+
+STREAMED_FROM_BYTES = 1 << 20
+"""A smaller load is sent ahead of its statement, which saves a round trip and a thread."""
+_PART_BYTES = 2 << 20
+"""Less than a connection lets a load be ahead (`proxy/node/sessions.py`)."""
+
+
+def send_ahead(sessions: GroupSessions, groups: Sequence[str], batches: Iterable[pa.RecordBatch]) -> None:
+    """Send rows for the next statement that reads them. The groups spool them. Raises errors.Error."""
+    with _receiving(sessions, groups) as receivers:
+        for part in _parts(batches):
+            _send(receivers, part)
+
+
+def load(
+    sessions: GroupSessions,
+    groups: Sequence[str],
+    sql: str,
+    parameters: Parameters,
+    batches: Iterable[pa.RecordBatch],
+) -> int:
+    """Run a statement on the same rows in each group; how many it has written in one. Raises errors.Error."""
+    rest, sent_bytes = _parts(batches), 0
+    with _receiving(sessions, groups) as receivers:
+        for part in rest:
+            _send(receivers, part)
+            sent_bytes += part.nbytes
+            if sent_bytes >= STREAMED_FROM_BYTES:
+                break
+        else:
+            return at_once(lambda group: sessions.execute(group, sql, parameters).rowcount, groups)[0]
+        for group in groups:
+            sessions.begin_load(group, sql, parameters)
+        for part in rest:
+            _send(receivers, part)
+        return at_once(sessions.end_load, groups)[0]
+
+
+@contextmanager
+def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Sequence[GroupSession]]:
+    receivers = [sessions.open_group(group) for group in groups]
+    try:
+        _send(receivers, None)
+        yield receivers
+    except BaseException as error:
+        lost = [group for group, session in zip(groups, receivers, strict=True) if session.closed]
+        for session in receivers:
+            with suppress(Error):
+                session.hand_in(None)
+        if lost and isinstance(error, Error) and error.sqlstate == "08006":
+            raise primary_changed(lost[0]) from None  # The client's own connection is fine.
+        raise
+
+
+def _parts(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    return (part for batch in batches for part in parts(without_views(batch), _PART_BYTES))
+
+
+def _send(receivers: Sequence[GroupSession], part: pa.RecordBatch | None) -> None:
+    for session in receivers:
+        interruption.check()
+        session.hand_in(part)

@@ -1,0 +1,78 @@
+"""The metadata group, which has the catalog and all local tables, as a participant of distributed transactions.
+
+What a transaction has there is the session's own transaction: on this node, or at the primary. Whatever else the rules
+ask of it (`transactions/distributed/steps.py`) is asked of the primary in a session beside that one, which may do
+everything.
+Leaves to others: the commit (`transactions/two_phase_commit.py`), queries that read both kinds of tables
+(`transactions/local_tables.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from ....commands.transactions import transact
+from ....errors import InternalError
+from ....executor.remote.failover_wait import TURN_S, held
+from ....executor.remote.primary_session import labelled
+from ....gateway.services.sessions import Client
+from ....parser.consistency import Consistency
+from ....parser.isolation import Isolation
+from ....parser.statement import Statement
+from ...forwarding import forwarding
+
+if TYPE_CHECKING:
+    from ....executor.context import Context
+    from ....gateway.results.result import Result
+    from ....gateway.services.cluster import PrimarySession
+
+
+def open_beside(context: Context, timeout_s: float) -> PrimarySession:
+    """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
+    cluster, open_here = context.gateway.cluster, context.gateway.open_session
+    if open_here is None:
+        raise InternalError("cannot open a session on the metadata group")
+    if cluster is None:
+        return open_here(labelled(context, Client()))
+    client = labelled(context, Client(node=cluster.node))
+    return held(
+        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
+        time.monotonic() + timeout_s,
+        cluster,
+    )
+
+
+def transact_at_home(context: Context, sql: str) -> Result:
+    """Run a statement about the session's transaction as if there were no groups. Raises errors.Error."""
+    cluster = context.gateway.cluster
+    if cluster is None:
+        return transact(context, Statement(sql), None)
+    return forwarding.run(context, cluster, Statement(sql), None, transact)
+
+
+def is_bound_at_primary(context: Context) -> bool:
+    """Whether the session's transaction may have changes or locks at the primary, which is another node."""
+    transaction = context.at_primary.transaction
+    return transaction is not None and (
+        not context.at_primary.has_only_read or transaction.isolation is Isolation.SERIALIZABLE
+    )
+
+
+def takes_part(context: Context) -> bool:
+    """Whether the session's transaction has changes or locks there, which must last until its outcome is known."""
+    transactions = context.connections.transactions
+    transaction = transactions.explicit
+    return transaction is not None and (
+        is_bound_at_primary(context) or transactions.shared.binds(transaction)
+    )
+
+
+def is_primary(context: Context) -> bool:
+    """Whether this node makes the changes of the database, as one does that is in no cluster."""
+    return context.gateway.cluster is None or context.gateway.cluster.is_primary
+
+
+def may_lag(context: Context) -> bool:
+    """Whether the session has agreed to read what this node has, rather than ask the primary."""
+    return not is_primary(context) and context.reads.consistency is not Consistency.STRONG

@@ -1,0 +1,282 @@
+"""Runs a statement that uses distributed tables, on the node that coordinates it.
+
+Queries have modules here. Writes, locks and DDL go to the one executor (`executor/dml`, `commands/ddl`), for which
+this module provides a transaction that commits in the groups.
+Promises: a statement that was planned by outdated DDL starts again if it has done nothing, and fails otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from ...commands.ddl import ddl
+from ...commands.ddl.drawn_columns import drawn_column
+from ...commands.ddl.user_types import written_out
+from ...commands.files.input_files import reading_files
+from ...commands.transactions import own_transaction
+from ...commands.utility import is_full_checkpoint, is_full_vacuum
+from ...errors import Error, Notice, SerializationError
+from ...executor.admission import admit
+from ...executor.context import Context
+from ...executor.layout_changes import MovedError
+from ...executor.queries.row_numbers import with_rowids
+from ...executor.remote.failover_wait import refusal
+from ...executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
+from ...executor.remote.primary_session import unknown_outcome
+from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
+from ...executor.used_tables import lock_used
+from ...gateway.connections.table_locks import CONCURRENT_DDL
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.isolation import Isolation
+from ...parser.lexer import significant
+from ...parser.parameters import parameters_in
+from ...parser.statement import Statement
+from ...parser.table_lists import restarts_identity
+from ...storage.rows import HANDED_IN
+from ...types import Parameters
+from ..forwarding.destination import DEFINITIONS
+from .connections.fan_out import at_once
+from .connections.metadata_group import is_primary
+from .ddl import schema_changes
+from .ddl.fence import fenced, fenced_tables
+from .ddl.group_ddl import DistributedDdl, affected_tables
+from .explain import explain
+from .footprint import Footprint, footprint_of
+from .names.named_tables import EXPLAINS, named
+from .queries import query_execution
+from .queries.query_sinks import run_fed
+from .queries.remote_rows import localized, run_listing
+from .remote import attach
+from .routing import can_coordinate, is_fed
+from .transactions import transaction_control, two_phase_commit
+
+RunHere = Callable[[Statement, Parameters], Result]
+
+
+def run(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+    """Run a statement that uses distributed tables; None for any other. run_here: passes one to the executor."""
+    attach(context)
+    if statement.kind is StatementKind.TRANSACTION:
+        is_ours = parameters is None and transaction_control.is_about_groups(context, statement)
+        return transaction_control.transact(context, statement) if is_ours else None
+    if not context.gateway.catalog.grouped:
+        return None
+    if (footprint := footprint_of(context, statement)) is not None:
+        return _write(context, statement, parameters, footprint, run_here) if footprint.distributed else None
+    if (
+        statement.kind in DEFINITIONS
+        and (result := _run_ddl(context, statement, parameters, run_here)) is not None
+    ):
+        return result
+    if (is_vacuum := is_full_vacuum(statement.text)) or is_full_checkpoint(statement.text):
+        result = run_here(statement, parameters)
+        _maintain_groups(context, "VACUUM" if is_vacuum else "CHECKPOINT")
+        return result
+    return _read(context, statement, parameters, run_here)
+
+
+def _maintain_groups(context: Context, verb: str) -> None:
+    """Run CHECKPOINT or VACUUM on each group's primary. No commit depends on it, so an unreachable one is skipped."""
+    sessions = sessions_of(context)
+
+    def maintain(group: str) -> None:
+        try:
+            sessions.execute(group, verb, is_harmless=True).close()
+        except Error as error:
+            if not is_loss(error) or group in sessions.begun:
+                raise
+            message = f'skipped the {verb.lower()} of replication group "{group}", which is unreachable'
+            context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
+
+    at_once(maintain, groups_of(context))
+
+
+def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+    found = named(context, statement)
+    if not found:
+        return None
+    context.connections.transactions.check_usable()
+    admit(context, statement)
+    statement = statement.in_words(written_out(context.gateway, statement.text))
+    transactions = context.connections.transactions
+    if _locks_tables_here(context) and not transactions.open().isolation.sees_anew:
+        lock_used(context, statement, reads=True)
+        if context.gateway.catalog.version != transactions.definitions.admitted_version:
+            raise MovedError  # The statement may name other tables by now.
+    found, sessions = schema_changes.settled(context, found), sessions_of(context)
+    sessions.planned.add(found)
+    if statement.kind is StatementKind.CHECKPOINT:
+        groups = sorted(set(found[0].groups))
+        with context.connections.reporting_progress() as report:
+            for done, group in enumerate(groups):
+                report(done / len(groups))
+                sessions.execute(group, statement.text, parameters).close()
+        return Result((), significant(statement.text)[0].upper)
+    if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
+        return run_fed(context, statement, parameters)
+    with _guarded(context, sessions, statement, writes=False):
+        if statement.kind in EXPLAINS:
+            return explain(context, sessions, found, statement, parameters)
+        if (listed := run_listing(context, statement.text, parameters)) is not None:
+            return listed
+        if statement.kind is not StatementKind.QUERY:
+            with localized(context, statement, parameters, None) as text:
+                return run_here(statement.in_words(text), parameters_in(text, parameters))
+        statement = statement.in_words(with_rowids(context, statement.text))
+        if not statement.names_files:
+            return query_execution.run_query(context, sessions, found, statement.text, parameters)
+        with reading_files(context, statement, parameters) as (readable, given):
+            return query_execution.run_query(context, sessions, found, readable.text, given)
+
+
+def _write(
+    context: Context, statement: Statement, parameters: Parameters, footprint: Footprint, run_here: RunHere
+) -> Result:
+    transactions, sessions = context.connections.transactions, sessions_of(context)
+    transactions.check_usable()
+    admit(context, statement)
+    if is_fed(context, statement, footprint):
+        return run_fed(context, statement, parameters)
+    if not can_coordinate(context, statement, footprint):  # The primary or the schema has just changed.
+        raise refusal("this write to a distributed table must run on the primary")
+    if transactions.current is None and _needs_block(context, statement, footprint):
+        return _run_in_block(context, statement, parameters)
+    found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
+    if _locks_tables_here(context):
+        lock_used(context, statement)  # DDL waits for the transaction, as on one server.
+        found = schema_changes.settled(context, found)
+    if context.gateway.catalog.version != transactions.definitions.admitted_version:
+        raise MovedError  # The footprint may be another one by now.
+    sessions.planned.add(found, writes=True)
+    was_remote, is_outermost = transactions.is_remote, transactions.current is None
+    transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
+    try:
+        with (
+            _guarded(context, sessions, statement, writes=True),
+            transactions.changing(statement.text) as transaction,
+        ):
+            result = run_here(statement, parameters)
+            if is_outermost:
+                two_phase_commit.commit_groups(context, sessions, transaction)
+            return result
+    finally:
+        transactions.is_remote = was_remote
+
+
+def _locks_tables_here(context: Context) -> bool:
+    """Whether the transaction locks distributed tables on this node too, and not only in their groups.
+
+    One that began on a replica does not: DDL that has locked them here may be waiting for it in a group.
+    """
+    transaction = context.connections.transactions.explicit
+    if transaction is None or not is_primary(context):
+        return False
+    return transaction.keeps_definitions or not sessions_of(context).changed
+
+
+def _needs_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
+    """Whether a write needs a transaction block: to see its own steps, to commit here too, or to lock its reads."""
+    if statement.kind is StatementKind.LOCK or footprint.is_known:
+        return False
+    return (
+        footprint.has_steps
+        or (footprint.locks_local and footprint.locks_remote)
+        or context.default_isolation is Isolation.SERIALIZABLE
+        or (statement.kind is StatementKind.TRUNCATE and restarts_identity(statement.text))
+    )
+
+
+def _run_in_block(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    is_serializable = context.default_isolation is Isolation.SERIALIZABLE
+    with own_transaction(context, Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED):
+        sessions_of(context).adopted = context.connections.transactions.current
+        return context.run(statement.written, parameters)
+
+
+@contextmanager
+def _guarded(
+    context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
+) -> Iterator[None]:
+    """Clean up in the groups after an error, and raise what it means to the client: MovedError to start again."""
+    transactions = context.connections.transactions
+    try:
+        yield
+    except BaseException as error:
+        if _can_begin_anew(context, sessions, statement, error):
+            raise MovedError from None
+        if not transactions.can_go_back(error):
+            sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
+        if isinstance(error, Error) and error.sqlstate == "08006":
+            raise _after_loss(error, may_have_committed=writes and transactions.explicit is None) from None
+        if (
+            isinstance(error, OutdatedPlanError)
+            and transactions.current is None
+            and HANDED_IN not in statement.text
+        ):
+            sessions.planned.forget()
+            raise MovedError from None
+        raise
+
+
+def _can_begin_anew(
+    context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
+) -> bool:
+    """Whether a statement has only found that its tables have moved; then nothing is left of it."""
+    # A group refuses a table that DDL has changed since the snapshot, which may be that of this statement alone.
+    is_redefined = isinstance(error, SerializationError) and error.message.startswith(CONCURRENT_DDL)
+    if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
+        return False
+    transaction = context.connections.transactions.current
+    has_taken_rows = not isinstance(error, MovedError) and HANDED_IN in statement.text
+    is_untouched = transaction is None or (
+        transaction.isolation.sees_anew and not sessions.planned.has_changed_rows
+    )
+    if has_taken_rows or not is_untouched:
+        if isinstance(error, MovedError):
+            sessions.roll_back()
+            raise SerializationError(error.message, hint="Retry the transaction.")
+        return False
+    if transaction is None:
+        sessions.roll_back()
+    sessions.planned.forget()
+    return True
+
+
+def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
+    """What it means that a connection to a group was lost while rows went there or came: the client's own is not."""
+    if may_have_committed:
+        return unknown_outcome(error, "40003")
+    return SerializationError(
+        "transaction aborted: lost the connection to a replication group",
+        hint="Nothing was committed. Retry the transaction.",
+    )
+
+
+def _run_ddl(
+    context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
+) -> Result | None:
+    """DDL that affects distributed tables, or adds a constraint or trigger for one; None for any other."""
+    found, ruled = affected_tables(context, statement), fenced_tables(context, statement)
+    if not found and not ruled:
+        return None
+    context.connections.transactions.check_usable()
+    sessions_of(context).planned.forget()
+    steps = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
+    if context.connections.transactions.explicit is None and (
+        ruled or steps or schema_changes.needs_transaction(found[0].table, statement.text)
+    ):
+        if steps is None:
+            ddl.check(context, statement, parameters)
+        return _run_in_block(context, statement, parameters)
+    if steps is not None:
+        return steps()
+    with fenced(context, statement, ruled):
+        context.group_ddl = (
+            DistributedDdl(context, statement, found, is_fenced=bool(ruled)) if found else None
+        )
+        try:
+            return run_here(statement, parameters)
+        finally:
+            context.group_ddl = None

@@ -1,0 +1,107 @@
+"""Copies the definition that the groups have of a distributed table into the catalog."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ....commands.ddl.alter import action_of, renamed_column, renamed_table, with_columns
+from ....commands.ddl.constraint_names import some_names
+from ....commands.ddl.declared_types import with_declared
+from ....commands.ddl.kept_keys import with_column_renamed, with_table_renamed
+from ....commands.ddl.sequences import with_owner_renamed
+from ....gateway.participants.markers import REQUEST
+from ....gateway.participants.requests import decoded, encoded
+from ....gateway.shards.aggregate_states import creating
+from ....gateway.shards.definitions import constraints_of
+from ....parser.clauses import parse_sort_change
+from ....parser.declared_types import as_duckdb
+from ....parser.sequences import from_groups
+from ....storage.state_types import STATE
+from ....types import Column, quote_identifier, quote_string
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable, Table
+    from ....executor.remote.group_sessions import GroupSessions
+    from ....gateway.gateway import Gateway
+
+# Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
+_OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
+_CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
+# Each listing takes 20 ms to bind, for which writers wait: so none is named twice.
+_MADE_BY = f"""
+    FROM (
+        SELECT unnest([1, 3]) AS part, NULL AS name, unnest([sql, comment]) AS text FROM duckdb_tables() {_OF_TABLE}
+        UNION ALL SELECT unnest([2, 5]), index_name, unnest([sql, comment]) FROM duckdb_indexes() {_OF_TABLE}
+        UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE}
+    )
+    WHERE text IS NOT NULL ORDER BY part ASC, name ASC
+"""
+
+
+def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False) -> tuple[str, ...]:
+    """The statements that make a table, empty, as `GroupedTable.made_by` has them. Raises errors.Error.
+
+    is_new: whether it can have no indexes or comments yet. Looking for them takes longer than creating the table.
+    """
+    target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    found = sessions.execute(
+        group, _CREATE_TABLE if is_new else _MADE_BY, [table.schema, table.name], is_harmless=True
+    ).fetchall()
+    statements = []
+    for part, name, text in found:
+        if part == 3:
+            text = f"COMMENT ON TABLE {target} IS {quote_string(text)}"
+        elif part == 4:
+            text = f"COMMENT ON COLUMN {target}.{quote_identifier(name)} IS {quote_string(text)}"
+        elif part == 5:
+            index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
+            text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
+        if part == 1 and STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
+            statements += creating(from_groups(str(text)), target, dict(nulls))
+        else:
+            statements.append(from_groups(str(text)))
+    return tuple(statements)
+
+
+def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
+    ((answer,),) = sessions.execute(group, REQUEST, [encoded(call, table.key)], is_harmless=True).fetchall()
+    return decoded(answer)[0]
+
+
+def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> GroupedTable:
+    """Update a table in the catalog from its first group. Its pending change, if any, must be in all groups.
+
+    The caller holds the write lock. Raises errors.Error.
+    """
+    sql, group = "" if one.change is None else one.change.sql, one.groups[0]
+    action = action_of(sql)
+    renamed, table = renamed_column(action), replace(one.table, name=renamed_table(action) or one.table.name)
+    types, primary_key, names = _call(sessions, group, "definition", table)
+    columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
+    table = with_columns(table, columns, tuple(primary_key), renamed)
+    if (sort_key := parse_sort_change(sql)) is not None:
+        table = replace(table, sort_key=sort_key)
+    after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
+    if after != one:
+        catalog = gateway.catalog.without_grouped(one).with_grouped(after).with_table(table)
+        if renamed is not None:
+            catalog = with_column_renamed(catalog, table, *renamed)
+        gateway.views.publish(
+            with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table)
+        )
+    if table.key != one.table.key:
+        gateway.views.hide_over_groups(one)
+    if names or table.constraint_names:
+        _name_constraints(gateway, gateway.catalog.table_of(table.key), names)
+    return gateway.catalog.grouped[table.key]
+
+
+def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str, str]]) -> None:
+    """named: names with their constraints' texts, since the empty table here may list these in another order."""
+    by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
+    constraints = constraints_of(gateway.instance, table)
+    names = some_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
+    if names != table.constraint_names:
+        gateway.views.publish(gateway.catalog.with_table(replace(table, constraint_names=names)))

@@ -1,0 +1,108 @@
+"""Keeps writers away from distributed tables while their constraints or triggers change.
+
+Only the metadata group's catalog has these, yet any node may write, by a catalog that lags. So such DDL is a
+transaction that locks the tables in their groups. It gives the tables a new version, then each group's catalog.
+Promises: a write has committed before the DDL reads rows, or is refused by its group and planned again
+(`executor/remote/stale_plans.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ....commands.ddl.added_unique import item_added
+from ....commands.ddl.alter import action_of
+from ....commands.ddl.definitions import changing_definitions
+from ....commands.ddl.foreign_keys import keys_to
+from ....commands.ddl.lock_scope import scope_of
+from ....commands.ddl.unique_keys import is_global, is_global_index
+from ....executor.remote.group_sessions import sessions_of
+from ....gateway.connections.reach import reached
+from ....gateway.connections.table_locks import DdlScope
+from ....gateway.participants.markers import TABLE_FENCE
+from ....parser.classify import StatementKind
+from ....parser.constraints import index_clause, unique_keys_in
+from ....parser.lexer import significant
+from ....parser.statement import Statement
+from ....parser.triggers import trigger_and_table
+from ..names.named_tables import find, named
+from .transactional_ddl import take_part, wait_in_groups
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable, Table
+    from ....executor.context import Context
+
+# Each gives a group's catalog a new version. In groups of earlier releases, a new type also keeps all writers away.
+_CLOSE, _OPEN = f'CREATE TYPE "{TABLE_FENCE}" AS INTEGER', f'DROP TYPE "{TABLE_FENCE}"'
+
+
+def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
+    """The distributed tables to whose writes DDL may add a rule, or whose keys it may change."""
+    catalog, kind, text = context.gateway.catalog, statement.kind, statement.text
+    if statement.object_kind == "TRIGGER":
+        # An outdated trigger only sends a write to the primary, which knows better.
+        parts = None if kind is StatementKind.DROP else trigger_and_table(text)
+        return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
+    words = {lexeme.upper for lexeme in significant(text)}
+    if kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and "REFERENCES" in words:
+        mentioned = reached(text, catalog, (one.table for one in catalog.grouped.values()))
+        return [] if statement.is_temporary else [catalog.grouped[table.key] for table in mentioned]
+    drops_index = kind is StatementKind.DROP and statement.object_kind == "INDEX"
+    if not drops_index and kind not in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
+        return []
+    may_change = not words.isdisjoint({"DROP", "RENAME", "TYPE", "PRIMARY"})
+    return [
+        one
+        for one in named(context, statement)
+        if _adds_unique(one.table, statement)
+        or (may_change and (one.table.kept_keys or keys_to(catalog, one.table)))
+    ]
+
+
+def _adds_unique(table: Table, statement: Statement) -> bool:
+    """Whether it adds a unique key that no group could enforce alone."""
+    if statement.kind is not StatementKind.CREATE_INDEX:
+        item = item_added(action_of(statement.text))
+        return item is not None and any(is_global(table, clause) for clause in unique_keys_in(item))
+    lexemes = significant(statement.text)
+    clause = index_clause(statement.text, lexemes)
+    return clause is not None and lexemes[1].upper == "UNIQUE" and is_global_index(table, clause)
+
+
+@contextmanager
+def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable]) -> Iterator[None]:
+    """Around DDL for which `fenced_tables` gave these, in a transaction block if there are any. Raises errors.Error."""
+    gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
+    if not tables:
+        yield
+        return
+    keys = {one.table.key for one in tables}
+
+    def current() -> list[GroupedTable]:
+        return [one for key, one in gateway.catalog.grouped.items() if key in keys]
+
+    def find_scope() -> DdlScope:
+        scope = scope_of(context, statement)
+        return replace(scope, changed=keys.union(scope.changed))
+
+    def lock_in_groups(_scope: DdlScope) -> list[str]:
+        names = sorted({group for one in current() for group in one.groups})
+        take_part(context, names)
+        wait_in_groups(context, names, DdlScope(keys))
+        return names
+
+    scope = transactions.definitions.lock(transactions.open(), find_scope, lock_in_groups)
+    tables, groups = current(), lock_in_groups(scope)  # A table may have moved before this was the only DDL.
+    for group in groups:
+        sessions.execute(group, _CLOSE).close()
+    with changing_definitions(context, Statement(_CLOSE)):
+        catalog = gateway.catalog
+        for one in tables:
+            catalog = catalog.with_table(one.table)
+        gateway.views.publish(catalog)
+    yield
+    for group in groups:
+        sessions.execute(group, _OPEN).close()

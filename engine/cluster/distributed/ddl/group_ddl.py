@@ -1,0 +1,127 @@
+"""The groups' part in DDL on existing distributed tables, which `commands/ddl` validates and runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ....commands.ddl.distributed_tables import uncovers_built_in
+from ....commands.ddl.sequences import dependents_of
+from ....commands.ddl.user_types import written_out
+from ....executor.layout_changes import MovedError
+from ....executor.remote.group_sessions import sessions_of
+from ....parser.bodies import definition_kind
+from ....parser.classify import StatementKind
+from ....parser.target import name_of_target
+from ..names.named_tables import named
+from . import schema_changes
+from .catalog_sync import refresh
+from .fence import fenced_tables
+from .macros import check_macro, macro_change, share_macros, tables_calling, update_macro
+from .tables import sweep
+from .transactional_ddl import defining_in
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable, Table
+    from ....executor.context import Context
+    from ....parser.statement import Statement
+
+_ALTERS = frozenset({StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementKind.COMMENT})
+
+
+def affected_tables(context: Context, statement: Statement) -> list[GroupedTable]:
+    """The existing distributed tables that DDL other than CREATE TABLE may alter or drop."""
+    gateway, catalog, kind = context.gateway, context.gateway.catalog, statement.object_kind
+    name = name_of_target(statement.text) or ("",)
+    if kind == "TRIGGER" or statement.is_temporary or gateway.is_elsewhere(name):
+        return []
+    if uncovers_built_in(gateway, statement):
+        return list(catalog.grouped.values())
+    if _is_about_macro(statement):
+        return tables_calling(catalog, name[-1])
+    if statement.kind is not StatementKind.DROP:
+        return named(context, statement) if statement.kind in _ALTERS else []
+    found = named(context, statement) if kind in ("TABLE", "INDEX", "SCHEMA") else []
+    for sequence in catalog.sequences:
+        if (kind, name[-1].lower()) in zip(("SCHEMA", "SEQUENCE"), sequence.key, strict=True):
+            others = [one.table for one in catalog.grouped.values() if one not in found]
+            found += [catalog.grouped[table.key] for table in dependents_of(gateway, sequence, others)]
+    return found
+
+
+def _is_about_macro(statement: Statement) -> bool:
+    """Whether it creates or drops a scalar macro."""
+    if statement.kind is StatementKind.CREATE_DEFINITION:
+        return definition_kind(statement.text, statement.object_kind) == "MACRO"
+    return statement.kind is StatementKind.DROP and statement.object_kind in ("MACRO", "FUNCTION")
+
+
+class DistributedDdl:
+    """Implements `context.GroupDdl`. tables: the statement's `affected_tables`. is_fenced: as in `fence.py`."""
+
+    def __init__(
+        self, context: Context, statement: Statement, tables: Sequence[GroupedTable], *, is_fenced: bool
+    ) -> None:
+        self._context = context
+        self._gateway = context.gateway
+        self._sessions = sessions_of(context)
+        self._statement = statement
+        self._groups = {group for one in tables for group in one.groups}
+        self._is_fenced = is_fenced
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        context, statement = self._context, self._statement
+        with defining_in(context, statement, self._groups):
+            if statement.kind is StatementKind.DROP and statement.object_kind in (
+                "TABLE",
+                "SCHEMA",
+                "SEQUENCE",
+            ):
+                yield
+                sweep(self._gateway, self._sessions)
+            elif _is_about_macro(statement):
+                with self._changing_macro(self._current_tables()):
+                    yield
+            else:
+                for one in self._current_tables():
+                    share_macros(context, one.groups, statement.text)
+                    refresh(self._gateway, self._sessions, one)
+                yield
+
+    def alter(self, table: Table, sql: str) -> None:
+        gateway = self._gateway
+        schema_changes.alter(
+            gateway, self._sessions, gateway.catalog.grouped[table.key], written_out(gateway, sql)
+        )
+
+    def _current_tables(self) -> list[GroupedTable]:
+        """The affected tables, with no change pending. Raises MovedError if other DDL has come first and matters."""
+        schema_changes.finish_all(self._gateway, self._sessions)
+        tables = affected_tables(self._context, self._statement)
+        lacks_fence = not self._is_fenced and fenced_tables(self._context, self._statement)
+        if lacks_fence or not all(self._groups.issuperset(one.groups) for one in tables):
+            raise MovedError
+        return tables
+
+    @contextmanager
+    def _changing_macro(self, tables: Sequence[GroupedTable]) -> Iterator[None]:
+        gateway, sql = self._gateway, self._statement.text
+        schema, name = gateway.schema_and_name(name_of_target(sql) or ("",))
+        if self._statement.kind is not StatementKind.DROP:
+            check_macro(name, sql)
+            share_macros(self._context, self._groups, sql)
+        change, before = macro_change(schema, name), gateway.catalog.definitions
+        pending = [replace(one, change=change) for one in tables]
+        schema_changes.record(gateway, pending)
+        try:
+            yield
+        finally:
+            if gateway.catalog.definitions == before:
+                schema_changes.record(gateway, tables)
+                pending = []
+            failures = [update_macro(gateway, self._sessions, one, change) for one in pending]
+        for failure in filter(None, failures):
+            raise failure

@@ -1,0 +1,146 @@
+"""Copies to the groups the macros that their tables call in defaults, constraints, generated columns and indexes.
+
+A group gets a macro before the first DDL that calls it. When such a macro is replaced or dropped, each of its tables
+has a pending change until its groups agree with the catalog. A copy that no table calls any more is never used, since
+coordinators expand the macros in other statements. It could shadow a built-in function once its macro is gone, so
+such a macro is dropped in all groups that have tables, and the others drop it before they get a table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
+
+from ....access.native import native_names
+from ....catalog.model import Catalog, Definition, GroupedChange, GroupedTable
+from ....commands.ddl.user_types import written_out
+from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
+from ....executor.remote.group_sessions import GroupSessions, groups_of, sessions_of
+from ....gateway.shards.stub_tables import index_names
+from ....parser.lexer import significant
+from ....parser.references import Sort, references
+from ....parser.target import find_target, name_of_target
+from ....types import quote_identifier
+from .catalog_sync import made_by, refresh
+
+if TYPE_CHECKING:
+    from ....executor.context import Context
+    from ....gateway.gateway import Gateway
+
+_DROP = "DROP MACRO IF EXISTS"
+_COPIES = (
+    "SELECT DISTINCT schema_name, function_name FROM system.main.duckdb_functions()"
+    " WHERE database_name = 'memory' AND schema_name = 'main' AND function_type = 'macro' AND NOT internal"
+)
+
+
+def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
+    """Give groups the macros that DDL for one of their tables calls. Raises errors.Error."""
+    gateway, catalog = context.gateway, context.gateway.catalog
+    macros = _macros(catalog, _calls(sql)) if gateway.has_macros else []
+    for macro in macros:
+        check_macro(macro.name, macro.sql)
+    for group in sorted(set(groups).difference(groups_of(context))):
+        _drop_stale(gateway, sessions_of(context), group)
+    for macro in macros:
+        current = {group for one in tables_calling(catalog, macro.name) for group in one.groups}
+        for group in sorted(set(groups) - current):
+            _create(gateway, sessions_of(context), group, macro)
+
+
+def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
+    """Drop the copies that shadow built-in functions although their macros are gone."""
+    for schema, name in sessions.execute(group, _COPIES, is_harmless=True).fetchall():
+        is_gone = all(
+            one.key != ("MACRO", schema.lower(), name.lower()) for one in gateway.catalog.definitions
+        )
+        if is_gone and name.lower() in native_names().scalars:
+            sessions.execute(group, macro_change(schema, name).sql).close()
+
+
+def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
+    """The distributed tables that call a function of this name, directly or through macros."""
+
+    def calls_it(one: GroupedTable) -> bool:
+        names = _calls(*one.made_by)
+        return name.lower() in names | _calls(*(macro.sql for macro in _macros(catalog, names)))
+
+    return list(filter(calls_it, catalog.grouped.values()))
+
+
+def check_macro(name: str, sql: str) -> None:
+    """Raise NotSupportedError for a macro that groups cannot have."""
+    if any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references(significant(sql)).names):
+        raise NotSupportedError(
+            f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
+            hint="Call nextval directly in the column's DEFAULT.",
+        )
+
+
+def macro_change(schema: str, name: str) -> GroupedChange:
+    """The pending change that replaces a macro with the catalog's, or drops it if the catalog has none."""
+    return GroupedChange(f"{_DROP} {quote_identifier(schema)}.{quote_identifier(name)}")
+
+
+def is_macro_change(change: GroupedChange) -> bool:
+    """Whether `macro_change` has returned it."""
+    return change.sql.startswith(_DROP)
+
+
+def update_macro(
+    gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange
+) -> Error | None:
+    """Apply a `macro_change` in the groups of a table. It can be repeated. Raises errors.Error.
+
+    A group drops the indexes that it cannot rebuild. Then the others drop them too, and its error is returned.
+    """
+    schema, name = map(str.lower, name_of_target(change.sql) or ())
+    groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
+    is_called = any(other.table.key == one.table.key for other in tables_calling(gateway.catalog, name))
+    for group in groups:
+        if name in native_names().scalars:
+            _drop_stale(gateway, sessions, group)  # Without a copy, even DROP IF EXISTS fails for this name.
+        elif all(macro.key[1:] != (schema, name) for macro in macros):
+            sessions.execute(group, change.sql).close()
+        for macro in macros if is_called else ():
+            try:
+                _create(gateway, sessions, group, macro)
+            except (DataError, IntegrityError, ProgrammingError) as error:
+                if group in sessions.begun:
+                    raise
+                failure = error
+    indexes = {group: index_names(made_by(sessions, group, one.table)) for group in groups}
+    for group, names in indexes.items():
+        for index in names - set.intersection(*indexes.values()):
+            sessions.execute(
+                group, f"DROP INDEX {quote_identifier(one.table.schema)}.{quote_identifier(index)}"
+            ).close()
+    refresh(gateway, sessions, one)
+    return failure
+
+
+def _create(gateway: Gateway, sessions: GroupSessions, group: str, macro: Definition) -> None:
+    schema, (_, _, end) = quote_identifier(macro.schema), find_target(macro.sql) or ((), 0, 0)
+    sql = f"CREATE OR REPLACE MACRO {schema}.{quote_identifier(macro.name)}{macro.sql[end:]}"
+    for text in (f"CREATE SCHEMA IF NOT EXISTS {schema}", written_out(gateway, sql)):
+        sessions.execute(group, text, is_harmless=True).close()
+
+
+def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
+    """The macros of these folded names, each after those that it calls."""
+    seen: set[Definition] = set()
+
+    def visit(called: set[str]) -> Iterator[Definition]:
+        for one in catalog.definitions:
+            if one.kind == "MACRO" and one.name.lower() in called and one not in seen:
+                seen.add(one)
+                yield from visit(_calls(one.sql))
+                yield one
+
+    return list(visit(names))
+
+
+def _calls(*texts: str) -> set[str]:
+    """The folded names of the functions that these statements call."""
+    used = (one for text in texts for one in references(significant(text)).names)
+    return {one.name[-1].lower() for one in used if one.sort is Sort.FUNCTION}

@@ -1,0 +1,175 @@
+"""Which groups are the shards of a new table: those that its CREATE TABLE names, those of the nodes that it names,
+those of the table that it is co-located with, or all, where the cluster keeps a shard on some of its nodes only.
+
+Promises: each named node keeps a part of the table. Where one belongs to no group, groups are made that have it. A
+table with fewer shards than there are groups goes to those that hold least and are least busy.
+Leaves to others: groups that are made before anybody needs them (`duckraft.proxy.node.groups.upkeep`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from math import inf
+from typing import TYPE_CHECKING
+
+from ....admin.clustered import cluster_of
+from ....admin.replication import Replication
+from ....admin.system_tables.grouped import groups_of
+from ....catalog.colocation import are_alike
+from ....consensus.coordination.cluster_settings import replicas_of
+from ....consensus.coordination.group_placement import new_groups
+from ....consensus.coordination.groups import GroupRecords
+from ....errors import ProgrammingError
+from ....executor.context import Context
+from ....gateway.services.group_queries import ask_groups
+from ....gateway.services.groups import GroupState, tables_in
+from ....parser.clauses import CreateTable, ShardClause
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable
+    from ....gateway.gateway import Gateway
+    from ....sharding import Strategy
+
+_REPLICAS = 3
+"""Of groups that somebody needs, while the cluster has no number of its own."""
+_BURDEN = """
+    SELECT (SELECT coalesce(system.main.sum(bytes), 0)::DOUBLE FROM duckraft.shards),
+        (SELECT coalesce(system.main.sum(total_ms), 0) FROM duckraft.statements_window WHERE "window" = 'minute')
+"""
+_ASK_S = 3.0
+_LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
+"""Shares are of this much at least: what nearly empty groups hold, and idle ones do, tells nothing."""
+
+
+def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
+    """Those that are the table's shards; none for a table of this database. Raises errors.Error."""
+    clause = made.clause
+    places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
+    if places > 1:
+        raise ProgrammingError(
+            "cannot specify more than one of ON GROUPS, ON NODES and ON ALL NODES",
+            sqlstate="42601",
+            position=clause.position,
+        )
+    if clause.colocate_with is not None:
+        return _beside(context, clause, clause.colocate_with, is_placed=places > 0)
+    if places:
+        return named_groups(context, clause)
+    groups, cluster = context.gateway.groups, context.gateway.cluster
+    if made.temporary or clause.kind is None or groups is None or cluster is None:
+        return ()
+    if replicas_of(cluster.configuration()["replicas"]) is None:
+        return ()
+    names, shards = groups.names(), _shards(clause)
+    if shards is None or shards >= len(names):
+        return tuple(names)
+    chosen = least_burdened(context.gateway, names)[:shards]
+    return tuple(
+        name for name in names if name in chosen
+    )  # In one order, which puts equal keys in one group.
+
+
+def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    """Those that an ON clause means. Raises errors.Error."""
+    if clause.on_all_nodes:
+        return ()
+    return _known(context, clause) if clause.groups else _of_nodes(context, clause)
+
+
+def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[GroupedTable]) -> tuple[str, ...]:
+    """The group of each part of a strategy: as the first of others has them that could be co-located, or else in turn.
+
+    others: none where an ON clause has named the groups, whose order says which gets which part.
+    """
+    for one in others:
+        if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
+            return one.groups
+    return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
+
+
+def _beside(
+    context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
+) -> tuple[str, ...]:
+    """The groups of the table of this name, which must be those of the clause if that `is_placed`."""
+    other = context.gateway.find_grouped(name)
+    theirs = () if other is None else tuple(groups_of(other))
+    is_there = other is not None or context.gateway.find_table(name) is not None
+    if is_there and is_placed and set(named_groups(context, clause)) != set(theirs):
+        raise ProgrammingError(
+            f'ON clause conflicts with COLOCATE WITH: table "{name[-1]}" is on '
+            f"{', '.join(theirs) or 'all nodes'}",
+            sqlstate="42P17",
+            hint="Omit the ON clause.",
+            position=clause.position,
+        )
+    return theirs
+
+
+def least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
+    """The groups by their share of all bytes and of all work of the last minute, then by how many tables they have.
+
+    Those that do not tell come last.
+    """
+    told = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _BURDEN, _ASK_S).items()}
+    all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in told.values()))
+    all_ms = max(_LITTLE_MS, sum(busy_ms for _, busy_ms in told.values()))
+    shares = {name: round(size / all_bytes + busy_ms / all_ms, 1) for name, (size, busy_ms) in told.items()}
+    return sorted(names, key=lambda name: (shares.get(name, inf), len(tables_in(gateway.catalog, name))))
+
+
+def _shards(clause: ShardClause) -> int | None:
+    """How many shards the clause lists; None if it can have as many as there are groups."""
+    if clause.kind == "range":
+        return len(clause.bounds) + clause.has_maxvalue
+    if clause.kind == "directory":
+        return 1 + max(clause.default_shard or 0, *(entry.shard for entry in clause.entries), 0)
+    return clause.shards
+
+
+def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    """The named groups, as they were spelled when they were made."""
+    known = () if context.gateway.groups is None else context.gateway.groups.names()
+    spelled = {name.lower(): name for name in known}
+    for group in clause.groups:
+        if group.lower() not in spelled:
+            raise ProgrammingError(
+                f'replication group "{group}" does not exist',
+                sqlstate="42704",
+                position=clause.position,
+                hint=f"The groups are: {', '.join(known)}."
+                if known
+                else "Use CREATE REPLICATION GROUP to create one.",
+            )
+    return tuple(spelled[group.lower()] for group in clause.groups)
+
+
+def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    """The groups of the named nodes; none if all nodes keep everything."""
+    cluster = cluster_of(context.gateway)
+    known = {node.name: node.zone for node in cluster.nodes()}
+    for node in clause.nodes:
+        if node not in known:
+            raise ProgrammingError(
+                f'node "{node}" does not exist',
+                sqlstate="42704",
+                position=clause.position,
+                hint=f"The nodes are: {', '.join(known)}.",
+            )
+    replication = Replication(context.gateway, context.run)
+    replicas = replicas_of(cluster.configuration()["replicas"]) or _REPLICAS
+    groups = replication.groups()
+    if not groups and len(known) <= replicas:
+        return ()
+    kept = {node for group in groups for node in group.nodes}
+    if alone := [node for node in dict.fromkeys(clause.nodes) if node not in kept]:
+        names = GroupRecords(cluster.store).read().free_names()
+        for nodes in new_groups(alone, known, [group.nodes for group in groups], min(replicas, len(known))):
+            groups.append(replication.create_group(next(names), nodes))
+    return tuple(dict.fromkeys(_group_of(node, groups) for node in clause.nodes))
+
+
+def _group_of(node: str, groups: Sequence[GroupState]) -> str:
+    """The group of a node: the one whose primary it should be, or else the first that has it."""
+    return min(
+        (group for group in groups if node in group.nodes), key=lambda group: group.nodes.index(node)
+    ).name

@@ -1,0 +1,269 @@
+"""Applies DDL in all groups of a distributed table or in none, although any node may fail at any time.
+
+1. Every group is reached, and the catalog has their definition of the table (`GroupedTable.made_by`).
+2. The change is recorded in the catalog as pending. Statements on the table wait from here on.
+3. Each group runs the statement.
+4. The catalog gets the new definition, which ends the pending change.
+
+If a group refuses, `is_undone` is recorded and the others run the inverse statement. DDL that rows can violate and that
+has no inverse runs in a transaction (`needs_transaction`). After a crash, `finish` continues at step 3: a group has
+applied a change if its definition differs from the catalog's.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from .... import crashpoints
+from ....catalog.model import GroupedChange, GroupedTable, Table
+from ....commands.ddl.added_unique import item_added
+from ....commands.ddl.alter import action_of, keeps_type
+from ....commands.ddl.altered_keys import altered_keys
+from ....errors import Error, OperationalError, SerializationError
+from ....executor.context import Context
+from ....executor.remote.group_sessions import GroupSessions, sessions_of
+from ....gateway.connections.table_locks import DdlScope
+from ....gateway.shards.names import user_table
+from ....parser.classify import StatementKind
+from ....parser.clauses import parse_sort_change
+from ....parser.constraints import columns_at, is_of_table, without_unique_keys
+from ....parser.declared_types import as_duckdb
+from ....parser.lexer import significant
+from ....parser.names import name_at, object_name
+from ....parser.sequences import in_groups
+from ....parser.statement import Statement
+from ....storage import interruption
+from ....types import quote_identifier
+from .catalog_sync import made_by, refresh
+from .macros import is_macro_change, update_macro
+from .replacement import finish_replacement, renaming
+from .tables import sweep
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+
+_WAIT_S = 10.0
+"""How long a statement waits for a change that others make."""
+_LOCKED_WAIT_S = 1.0
+"""The same in a transaction that has locks in a group, for which the change may be waiting in turn."""
+_FAILOVER_S = 10.0
+"""How long a change follows a group to its next primary."""
+_STEP_S = 0.02
+
+
+def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str) -> None:
+    """Steps 2 to 4. The caller holds the write lock. Raises errors.Error."""
+    pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
+    record(gateway, [pending])
+    crashpoints.reach("ddl-recorded")
+    if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
+        for group in sorted(set(one.groups)):
+            sessions.execute(group, in_groups(sql)).close()
+        refresh(gateway, sessions, pending)
+    elif (refusal := _finish(gateway, sessions, pending, is_new=True)) is not None:
+        raise refusal
+
+
+def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
+    """Save the pending changes of these tables. No plan depends on them, so the catalog keeps its version."""
+    grouped = {**gateway.catalog.grouped, **{one.table.key: one for one in tables}}
+    gateway.catalogs.publish(replace(gateway.catalog, grouped=grouped))
+
+
+def needs_transaction(table: Table, sql: str) -> bool:
+    """Whether an ALTER TABLE changes a type or a constraint. No statement would undo that exactly."""
+    action = action_of(sql)
+    if item := item_added(action):
+        return is_of_table(item) or any(one.upper == "CHECK" for one in item)
+    is_retyped = altered_keys(table, sql, action)[1].retyped and not keeps_type(
+        table, action_of(as_duckdb(sql)[0])
+    )
+    return bool(is_retyped) or [one.upper for one in action[1:2]] == ["CONSTRAINT"]
+
+
+def _inverse(table: Table, sql: str) -> str:
+    """The statement that undoes DDL; empty if rows cannot violate that, or if it `needs_transaction`."""
+    if Statement(sql).kind is StatementKind.CREATE_INDEX:
+        name = quote_identifier(object_name(sql, "INDEX")[-1])
+        return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
+    action = action_of(sql)
+    if (item := item_added(action)) and not is_of_table(item) and (column := name_at(item, 0)):
+        return f"ALTER TABLE {user_table(table)} DROP COLUMN IF EXISTS {'.'.join(map(quote_identifier, column[0]))}"
+    if [one.upper for one in action[1:][-3:]] == ["SET", "NOT", "NULL"]:
+        return f"ALTER TABLE {user_table(table)} ALTER {action[-4].text} DROP NOT NULL"
+    return ""
+
+
+def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
+    """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
+
+    A change waits for the transactions that have written to its groups. These go on by the old definition if the
+    change is compatible with it. Raises OperationalError if the wait takes too long.
+    """
+    gateway, sessions = context.gateway, context.group_sessions
+    has_locks = sessions is not None and bool(sessions.changed)
+    ends_at = time.monotonic() + (_LOCKED_WAIT_S if has_locks else _WAIT_S)
+    while unsettled := _unsettled(gateway, tables, has_locks=has_locks):
+        if unsettled.change is not None and context.connections.transactions.explicit is None:
+            finish(context)
+        tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
+        if unsettled := _unsettled(gateway, tables, has_locks=has_locks):
+            if time.monotonic() > ends_at:
+                raise _in_the_way(unsettled) if has_locks else _changing(unsettled)
+            interruption.check()
+            time.sleep(_STEP_S)
+    return tables
+
+
+def _unsettled(gateway: Gateway, tables: list[GroupedTable], *, has_locks: bool) -> GroupedTable | None:
+    def is_changing(one: GroupedTable) -> bool:
+        return one.change is not None and not (has_locks and _is_compatible(one.change))
+
+    return next((one for one in tables if is_changing(one) or gateway.views.is_behind(one.table.key)), None)
+
+
+def _is_compatible(change: GroupedChange) -> bool:
+    """Whether statements for the old definition keep their meaning: it adds a column, or is about no column."""
+    statement = Statement(change.sql)
+    if statement.kind is StatementKind.ALTER:
+        adds_column = bool(change.undoing and item_added(action_of(change.sql)))
+        return adds_column or parse_sort_change(change.sql) is not None
+    return (
+        statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
+        or statement.object_kind == "INDEX"
+    )
+
+
+def finish(context: Context) -> None:
+    """Finish what somebody has begun and left, if this node may change definitions. Raises errors.Error."""
+    gateway = context.gateway
+    if gateway.cluster is not None and not gateway.cluster.is_primary:
+        return
+    if gateway.catalog.uncommitted is not None:
+        return  # Its transaction may be one that waits for the caller to end it.
+    if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
+        # No table is locked here: the groups wait for their users, and new statements wait in `settled`.
+        with context.connections.transactions.defining(DdlScope), gateway.write_lock:
+            finish_all(gateway, sessions_of(context))
+
+
+def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
+    """As `finish`, for a caller that holds the write lock."""
+    if gateway.catalog.strays:
+        sweep(gateway, sessions)
+    for key in list(gateway.catalog.grouped):
+        _finish(gateway, sessions, gateway.catalog.grouped[key], is_new=False)
+
+
+def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> Error | None:
+    """Continue at step 3. Returns a group's refusal, after undoing the change. is_new: no group has it yet."""
+    change = one.change
+    if change is None:
+        return None
+    if change == renaming(one.table):
+        finish_replacement(gateway, sessions, one)
+    elif is_macro_change(change):
+        update_macro(gateway, sessions, one, change)
+    elif change.is_undone:
+        _undo(gateway, sessions, one, change)
+    else:
+        for number, group in enumerate(sorted(set(one.groups))):
+            try:
+                _apply(sessions, group, one, change.sql, is_new=is_new)
+            except Error as error:
+                if _is_lost(error) or (number and not change.undoing):
+                    raise _unfinished(group, error) from None
+                _undo(gateway, sessions, one, change)
+                return error
+            crashpoints.reach("ddl-forwarded")
+        crashpoints.reach("ddl-concluding")
+        refresh(gateway, sessions, one)
+    return None
+
+
+def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, is_new: bool) -> None:
+    """Have a group run a change once, at its next primary if this one is lost. Raises errors.Error."""
+    ends_at = math.inf
+    while True:
+        try:
+            if is_new or not _has_changed(sessions, group, one):
+                sessions.execute(group, in_groups(sql)).close()
+        except Error as error:
+            ends_at = min(ends_at, time.monotonic() + _FAILOVER_S)
+            if error.outcome_known or time.monotonic() > ends_at:  # `execute` has waited out a refusal.
+                raise
+            is_new = False
+            interruption.check()
+            time.sleep(_STEP_S)
+        else:
+            return
+
+
+def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
+    """Undo a change in the groups that have applied it."""
+    for group in sorted(set(one.groups)):
+        try:
+            if _has_changed(sessions, group, one):
+                if not change.is_undone:
+                    change = replace(change, is_undone=True)
+                    record(gateway, [replace(one, change=change)])
+                sessions.execute(group, change.undoing).close()
+        except Error as error:
+            raise _unfinished(group, error) from None
+    record(gateway, [replace(one, change=None)])
+
+
+def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
+    """Whether a group's definition of a table differs from the catalog's. A COMMENT can simply be repeated."""
+    there, here = (
+        {_comparable(sql) for sql in statements if not sql.startswith("COMMENT")}
+        for statements in (made_by(sessions, group, one.table), one.made_by)
+    )
+    return there != here
+
+
+def _comparable(sql: str) -> tuple[str, ...]:
+    """Return the lexemes of a statement without a table's keys, which legacy and bare shards may write differently.
+
+    DDL that changes nothing but these keys runs in a transaction, and is never left pending.
+    """
+    if sql.startswith("CREATE TABLE"):
+        start = columns_at(sql)
+        sql = sql[:start] + without_unique_keys(sql[start:].rstrip("; "), lambda _: True)[0]
+    return tuple(one.text for one in significant(sql))
+
+
+def _is_lost(error: Error) -> bool:
+    """Whether a group has not answered, rather than refused."""
+    return not error.outcome_known or error.sqlstate.startswith("08") or error.sqlstate.startswith("57P")
+
+
+def _unfinished(group: str, error: Error) -> OperationalError:
+    return OperationalError(
+        f'the schema change is committed, but replication group "{group}" could not apply it yet',
+        sqlstate="40003",
+        detail=error.message,
+        hint="It completes when the group is reachable. Until then, statements on the table wait.",
+        outcome_known=False,
+    )
+
+
+def _in_the_way(one: GroupedTable) -> SerializationError:
+    return SerializationError(
+        f'transaction aborted: a schema change of table "{one.table.name}" is waiting for it',
+        hint="Retry the transaction.",
+    )
+
+
+def _changing(one: GroupedTable) -> OperationalError:
+    name = one.table.name
+    return OperationalError(
+        f'a schema change of table "{name}" has not been applied in all replication groups yet',
+        sqlstate="55006",
+        hint="Retry when all groups are reachable. SHOW GROUPS shows their state.",
+        retryable=True,
+    )

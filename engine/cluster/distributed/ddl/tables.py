@@ -1,0 +1,275 @@
+"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2): a table whose shards are groups.
+
+Each group gets a table of that name, sharded there by the same key over the shards of the group.
+What a group may have while the catalog does not name it is noted before it is made, and before it is dropped
+(`Catalog.strays`). Where that is left, since somebody died in between, `sweep` drops it. So the rows of a query need
+no transaction: each group commits its own, in a table that nobody sees.
+Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
+stays as it is.
+Leaves to others: which groups those are (`placement.py`), columns, keys and the strategy (`commands/ddl/tables.py`), a
+query that reads distributed tables (`queries/query_sinks.py`), taking the name of one (`replacement.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from math import ceil
+from typing import TYPE_CHECKING
+
+from ....admin.system_tables.population import fill_system_tables
+from ....catalog.definition import Shape
+from ....catalog.grouped import placed
+from ....catalog.model import GroupedTable, Stray, Table, TableState
+from ....commands.ddl.definitions import define
+from ....commands.ddl.distributed_tables import aside_name, given_up
+from ....commands.ddl.tables import Creation, created, is_wanted, planned
+from ....commands.ddl.tables import sweep as sweep_shards
+from ....commands.ddl.triggers import following_triggers
+from ....commands.ddl.user_types import written_out
+from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
+from ....executor.context import Context
+from ....executor.dml.job import Load
+from ....executor.dml.load import load
+from ....executor.remote.group_sessions import GroupSessions, sessions_of
+from ....gateway.composed import at_position, numbered_from, shown_as
+from ....gateway.participants.lookup import participant_of
+from ....gateway.results.result import Result
+from ....gateway.shards.names import user_table
+from ....parser.clauses import CreateTable, ShardClause, parse_create_table
+from ....parser.declared_types import as_duckdb
+from ....parser.fingerprint import number_parameters
+from ....parser.sequences import in_groups
+from ....parser.sort_keys import sort_clause
+from ....parser.statement import Statement
+from ....sharding import Strategy
+from ....storage import interruption
+from ....types import Parameters, quote_identifier
+from ..connections.step_requests import DECISIONS
+from .catalog_sync import made_by, refresh
+from .macros import share_macros
+from .placement import groups_for, parts_in
+from .replacement import finish_replacement, renaming
+from .transactional_ddl import defining_in, take_part
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+
+PARTS = 64
+"""Of all hashes, each group gets so many parts that lie between those of others. With one part, all its rows would have
+hashes that its own sharding puts on one shard."""
+
+
+def create(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
+    sql, gateway = statement.text, context.gateway
+    with numbered_from(sql):
+        text, declared = as_duckdb(number_parameters(sql))
+        made = parse_create_table(text)
+        if gateway.is_elsewhere(made.name):
+            groups: tuple[str, ...] = ()
+        elif made.temporary or is_wanted(gateway, made):
+            groups = groups_for(context, made)
+        else:
+            return created(None)
+        existing = None if made.temporary else gateway.find_grouped(made.name)
+        replaced = () if existing is None else existing.groups
+        if groups:
+            _check(made, groups)
+            fill_system_tables(gateway, sql)
+            with (
+                defining_in(context, statement, (*groups, *replaced)),
+                following_triggers(gateway, statement),
+            ):
+                # Another session may have taken the name while this one waited.
+                if not is_wanted(gateway, made):
+                    return created(None)
+                creation = Creation(gateway, context.connections, made, parameters)
+                return created(
+                    _create(context, *planned(creation, declared, partial(_in_parts, groups)), groups)
+                )
+    if replaced:
+        take_part(context, replaced)
+    strays = gateway.catalog.strays
+    result = define(context, statement, parameters)
+    if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
+        with gateway.write_lock:
+            sweep(gateway, sessions_of(context))
+    return result
+
+
+def _check(made: CreateTable, groups: Sequence[str]) -> None:
+    position = made.clause.position
+    if len(set(groups)) < len(groups):
+        raise ProgrammingError(
+            "replication group specified more than once", sqlstate="42701", position=position
+        )
+    if made.clause.shards is not None and made.clause.shards < len(groups):
+        raise ProgrammingError(
+            f"SHARDS {made.clause.shards} is too few for {len(groups)} replication groups: each group needs "
+            "at least one shard",
+            sqlstate="42P17",
+            position=position,
+        )
+    if made.temporary:
+        raise NotSupportedError(
+            "a temporary table cannot be distributed", hint="Omit TEMPORARY.", position=position
+        )
+
+
+def _create(context: Context, creation: Creation, table: Table, groups: tuple[str, ...]) -> int | None:
+    """Create the table, and fill it if there is a query: the number of rows then."""
+    gateway, made, strategy = context.gateway, creation.create, table.strategy
+    if strategy.kind != "reference" and strategy.shard_count < len(groups):
+        raise ProgrammingError(
+            f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",
+            sqlstate="42P17",
+            position=made.clause.position,
+        )
+    places = groups
+    if strategy.kind != "reference":
+        beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
+        others = () if table.is_pinned else gateway.catalog.grouped.values()
+        places = parts_in(strategy, groups, others if beside is None else [beside])
+    shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
+    definition = sort_clause(table.sort_key) + _within(strategy, shards)
+    if made.clause.replication:
+        definition += f" REPLICATION {made.clause.replication}"
+    if creation.pattern is None:
+        definition = f"{in_groups(written_out(gateway, made.columns_sql, is_columns=True))} {definition}"
+    else:
+        definition += f" AS {creation.pattern}"
+    share_macros(context, groups, f"CREATE TABLE t {made.columns_sql}")
+    version = gateway.catalog.version + 1
+    table = replace(table, placements=(), state=TableState.READY, version=version, replication="")
+    return _build(context, GroupedTable(table, places), definition, made, creation.parameters)
+
+
+def _build(
+    context: Context, one: GroupedTable, definition: str, made: CreateTable, parameters: Parameters
+) -> int | None:
+    """Have the groups make and fill a table, then the catalog name it. definition: what follows its name there."""
+    gateway, sessions, table = context.gateway, sessions_of(context), one.table
+    replaces = table.key in gateway.catalog.grouped
+    there = replace(table, name=aside_name(table)) if replaces else table
+    new = {Stray(group, there.schema, there.name) for group in one.groups}
+    gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
+    try:
+        with shown_as(there.name, table.name):
+            # One at a time: waiting for the locks of two groups at once could deadlock with writers.
+            for group in dict.fromkeys(one.groups):
+                _make_in(sessions, group, there, definition)
+            count = _fill(context, replace(one, table=there), made, parameters)
+        if replaces:
+            one = replace(one, change=renaming(table))
+        else:
+            one = replace(one, made_by=made_by(sessions, one.groups[0], table, is_new=True))
+    except Error:
+        with interruption.undisturbed(), suppress(Error):
+            sweep(gateway, sessions)
+        raise
+    # Nothing is swept if this fails: the catalog may have been saved all the same.
+    _name(gateway, sessions, one, new)
+    if table.constraint_names:
+        refresh(gateway, sessions, gateway.catalog.grouped[table.key])
+    return count
+
+
+def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
+    target = user_table(table)
+    for sql in (
+        DECISIONS,
+        f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}",
+        f"DROP TABLE IF EXISTS {target}",  # A DROP may have missed this group.
+        f"CREATE TABLE {target} {definition}",
+    ):
+        sessions.execute(group, sql).close()
+
+
+def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Parameters) -> int | None:
+    """Deal the rows of the query out; how many. None if there is no query."""
+    if made.query is None:
+        return None
+    if not made.with_data:
+        return 0
+    interruption.go_on()
+    names = [quote_identifier(column.name) for column in one.table.columns]
+    casts = (
+        f"CAST({name} AS {column.type}) AS {name}"
+        for name, column in zip(names, one.table.columns, strict=True)
+    )
+    query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
+    table, connections = placed(one, sorted(set(one.groups))), context.connections
+    job = Load(table, tuple(column.name for column in table.columns), query, parameters)
+    with at_position(None):
+        done = load(connections, participant_of(context.gateway, connections, table), job)
+    if context.gateway.sequences.may_draw(made.query):
+        context.gateway.sequences.settle()  # Before the values are out.
+    return done.count
+
+
+def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: set[Stray]) -> None:
+    """Have the catalog name a table that its groups have as `made`, in the place of any other of that name."""
+    catalog, table = gateway.catalog, one.table
+    here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
+    if here is not None:
+        catalog = catalog.with_table(replace(here, state=TableState.DROPPING))
+    if over_groups is not None:
+        catalog = given_up(catalog, over_groups)
+    left = {
+        stray
+        for stray in catalog.strays - made
+        if stray.group not in one.groups or (stray.schema.lower(), stray.name.lower()) != table.key
+    }
+    gateway.catalogs.publish(catalog.with_grouped(one).with_strays(left))
+    if here is not None:
+        gateway.views.hide(here)
+    gateway.views.show_over_groups([one])
+    if here is not None:
+        sweep_shards(gateway, [here])
+    if over_groups is not None:
+        finish_replacement(gateway, sessions, one)
+        sweep(gateway, sessions)
+
+
+def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
+    """Have groups drop what the catalog does not name. What cannot be reached does so another time."""
+    sessions.planned.forget()  # The statement may have read what it drops.
+    left = set(gateway.catalog.strays)
+    for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
+        if gateway.catalog.uncommitted is not None and stray.group not in sessions.changed:
+            continue  # ROLLBACK could not bring it back there.
+        target = ".".join(map(quote_identifier, (stray.schema, stray.name)))
+        try:
+            sessions.execute(stray.group, f"DROP TABLE IF EXISTS {target}").close()
+        except Error as error:
+            if stray.group in sessions.begun:
+                raise  # The transaction has failed there.
+            if isinstance(error, QueryCanceledError):
+                break
+            if error.sqlstate != "42704":  # The group itself is gone.
+                continue
+        left.discard(stray)
+    if left != gateway.catalog.strays:
+        with suppress(Error):
+            gateway.catalogs.publish(gateway.catalog.with_strays(left))
+
+
+def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
+    """The clause that divides the rows into parts for these groups."""
+    if clause.kind in ("range", "directory", "reference") or clause.colocate_with is not None:
+        return replace(clause, groups=groups, shards=None)
+    is_hashed = clause.kind in ("hash", "consistent hash") or (clause.kind is None and shape.primary_key)
+    return replace(clause, groups=groups, shards=len(groups) * (PARTS if is_hashed else 1))
+
+
+def _within(strategy: Strategy, shards: int | None) -> str:
+    """How a group shards its part. shards: so many; None for the default."""
+    count = "" if shards is None else f" SHARDS {shards}"
+    if strategy.kind == "reference":
+        return "REFERENCE"
+    if not strategy.key:
+        return f"SHARD BY EVENLY{count}"
+    return f"SHARD BY HASH ({', '.join(quote_identifier(column.name) for column in strategy.key)}){count}"

@@ -1,0 +1,63 @@
+"""DDL on a distributed table as a part of the session's transaction.
+
+The transaction is open in the groups that have the table. Each of them undoes its part as any database does
+(`commands/ddl/transactional/`), and so does the home database with the catalog; the commit over groups makes them
+agree. DDL runs at the primary, which coordinates the transaction from then on (`handover.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from ....commands.ddl.definitions import changing_definitions
+from ....errors import ProgrammingError
+from ....executor.context import Context
+from ....executor.remote.group_sessions import sessions_of
+from ....gateway.connections.table_locks import DdlScope
+from ....gateway.participants.markers import FOR_DDL
+from ....gateway.shards.names import user_table
+from ....parser.statement import Statement
+from ..connections.step_requests import DECISIONS
+from ..transactions.consistent_snapshots import enter
+
+
+@contextmanager
+def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
+    """While a statement changes definitions in these groups, with the write lock. Raises errors.Error."""
+    names = sorted(set(groups))
+    take_part(context, names)
+    wait = partial(wait_in_groups, context, names) if names else None
+    with changing_definitions(context, statement, wait=wait):
+        yield
+
+
+def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
+    """Wait for the transactions that use the tables of DDL in these groups, while nothing is decided yet."""
+    sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
+    tables = [one for key, one in sorted(grouped.items()) if scope.is_global or key in scope.changed]
+    for group in groups:
+        if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
+            try:
+                sessions.execute(
+                    group, f"LOCK{FOR_DDL} TABLE {names} IN ACCESS SHARE MODE", is_harmless=True
+                ).close()
+            except ProgrammingError as error:
+                if error.sqlstate != "25P01":
+                    raise
+                # The group runs an earlier release, where any DDL waits for all transactions. This one changes nothing.
+                sessions.execute(group, DECISIONS, is_harmless=True).close()
+
+
+def take_part(context: Context, groups: Iterable[str]) -> None:
+    """Have what is sent to these groups be a part of the open transaction, if there is one. Raises errors.Error."""
+    transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
+    if transaction is None:
+        return
+    transaction.check_may_write("DDL")
+    for group in sorted(set(groups)):
+        if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
+            sessions.execute(group, DECISIONS).close()  # Others ask it, also when this one is undone.
+        enter(context, sessions, transaction, group)
+        sessions.changed.add(group)

@@ -1,0 +1,73 @@
+"""The tables that a write or a locking statement may use: those that it names, and by constraints and triggers.
+
+Promises: in doubt there are more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.uncommitted import Key
+from ...executor.dml.events import has_steps
+from ...executor.dml.shapes import WriteShapes
+from ...executor.used_tables import DML, nested_writes, reach_of, targets_of
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.names import folded
+from ...parser.statement import Statement
+from .names.named_tables import EXPLAINS, explained, named
+from .transactions.local_tables import tables_at_home
+
+if TYPE_CHECKING:
+    from ...catalog.model import GroupedTable, Table
+    from ...executor.context import Context
+
+
+@dataclass(frozen=True, slots=True)
+class Footprint:
+    """distributed: all such tables that a statement may read, write or lock.
+
+    locks_local, locks_remote: whether it may write or lock a table of either kind. has_steps: whether it is several
+    statements. is_known: whether its shape has run before, as one text for one group.
+    """
+
+    distributed: Sequence[GroupedTable]
+    locks_local: bool = False
+    locks_remote: bool = False
+    has_steps: bool = False
+    is_known: bool = False
+
+
+def footprint_of(context: Context, statement: Statement) -> Footprint | None:
+    """That of a statement; None if it neither writes nor locks rows. Raises errors.Error."""
+    gateway, catalog = context.gateway, context.gateway.catalog
+    is_plain = not context.temporaries and not context.has_own_macros
+    if is_plain and (known := gateway.shared(WriteShapes).shape_of(statement.written)) is not None:
+        one = catalog.grouped.get(known[0].table.key)
+        return Footprint([] if one is None else [one], one is None, one is not None, is_known=True)
+    if statement.kind in EXPLAINS:
+        inner = explained(statement)
+        return footprint_of(context, inner) if inner.kind in DML else None
+    text, kind = statement.text, statement.kind
+    within = nested_writes(statement)
+    if not within and kind not in (*DML, StatementKind.LOCK, StatementKind.ROW_LOCKS):
+        return None
+    found = {one.table.key: one for one in named(context, statement)}
+    locked, steps = set[Key](), bool(within)
+    for table in _tables(context, targets_of(statement)):
+        locked.add(table.key)
+        if kind is not StatementKind.LOCK:
+            reach = reach_of(gateway, table.key)
+            locked |= {key for key in reach.uses.keys if catalog.listed_table(*key)}
+            steps |= reach.has_steps
+    if kind is StatementKind.ROW_LOCKS:
+        locked.update(found, (table.key for table in tables_at_home(context, text)))
+    remote = {key: catalog.grouped[key] for key in sorted(locked) if key in catalog.grouped}
+    steps = steps or (bool(remote) and kind in DML and has_steps(context, statement))
+    return Footprint(list((found | remote).values()), len(locked) > len(remote), bool(remote), steps)
+
+
+def _tables(context: Context, names: Sequence[tuple[str, ...]]) -> list[Table]:
+    visible = (name for name in names if name[1:] or folded(name[0]) not in context.temporaries)
+    return [table for name in visible if (table := context.gateway.find_listed(name)) is not None]

@@ -1,0 +1,70 @@
+"""Makes the metadata group's primary the coordinator of a transaction that has begun on another node.
+
+DDL, triggers, sequences and local tables need the primary. A transaction can have only one session in each group, since
+two would wait for each other. So the session at the primary adopts those that are open, and runs all that follows.
+Promises: snapshots, locks, savepoints and deferred constraints survive. If a step fails, the transaction is aborted.
+Leaves to others: which statements need it (`routing.py`), sending them (`forwarding`).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...errors import Error, SerializationError
+from ...executor.remote.group_sessions import sessions_of
+from ...gateway.constraints.checks import whole_checks
+from ...gateway.constraints.finder import Finder
+from ...gateway.participants.markers import HANDOVER
+from ...gateway.participants.requests import decoded, encoded
+from ...gateway.results.result import Result
+from ..forwarding.forwarding import begin_at_primary
+from .remote import attach
+from .routing import needs_handover
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+    from ...gateway.services.cluster import Cluster
+    from ...parser.statement import Statement
+
+
+def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> None:
+    """Hand the open transaction over if a statement that goes to the primary uses groups. Raises errors.Error."""
+    transactions, at_primary = context.connections.transactions, context.at_primary
+    transaction = transactions.explicit
+    if transaction is None or transaction.read_only or not needs_handover(context, statement):
+        return
+    transactions.check_usable()
+    begin_at_primary(context, cluster, transaction)
+    sessions = sessions_of(context)
+    deferred = transactions.drop_deferred()
+    state = sorted(sessions.changed), sorted(sessions.still), sorted(transaction.left_out or ()), deferred
+    is_held, sessions.snapshot_of = sessions.holds_snapshot, None
+    try:
+        with sessions.releasing() as secrets:
+            at_primary.execute(
+                context, cluster, HANDOVER, [encoded(list(secrets.items()), *state, is_held)]
+            ).close()
+    except Error as error:  # No savepoint leads back from here.
+        raise SerializationError(
+            "transaction aborted: it could not be handed over to the primary",
+            detail=error.message,
+            hint="Nothing was committed. Retry the transaction.",
+        ) from None
+    at_primary.handed_over, at_primary.has_only_read = transaction, False
+
+
+def take_over(context: Context, request: bytes) -> Result:
+    """The primary's part. Raises errors.Error."""
+    secrets, changed, still, left_out, deferred, is_held = decoded(request)
+    transactions, sessions = context.connections.transactions, sessions_of(context)
+    sessions.adopted = transaction = transactions.open()
+    for group, secret in secrets:
+        sessions.adopt(group, secret)
+    sessions.changed.update(changed)
+    sessions.still.update(still)
+    sessions.snapshot_of = transaction if is_held else None
+    if left_out:
+        transaction.left_out = frozenset(left_out)
+    attach(context)
+    transactions.add_deferred(whole_checks(Finder(context.gateway, context.connections), deferred))
+    return Result((), "HANDOVER")

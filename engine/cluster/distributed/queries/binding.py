@@ -1,0 +1,157 @@
+"""Has the session's DuckDB bind a query on distributed tables, and answers the planner's questions about it.
+
+The session's own connection binds it, since only that knows its temporary tables, macros and settings.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from ....catalog.model import Catalog, Table
+from ....errors import Error, QueryCanceledError
+from ....executor.context import Context
+from ....gateway.connections.reach import sayer
+from ....gateway.gateway import Gateway
+from ....gateway.shards import stub_tables
+from ....gateway.shards.binding import view_name
+from ....gateway.shards.names import shard_of_database
+from ....parser.collations import collations_in
+from ....parser.pivots import most_columns
+from ....planner.binder import Function
+from ....planner.distributed.environment import BoundTable
+from ....planner.distributed.expression_reader import CLOCKS
+from ....planner.distributed.operators import UnsupportedError
+from ....storage import duck
+from ....types import Parameters, quote_string
+from ..names.named_tables import texts_reached
+
+_MOST_TYPES = 4096
+_MOST_PIVOT_COLUMNS = 64
+"""DuckDB exports the plan of 100 in 1.6 s, and needs minutes for 1,000."""
+_CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCKS)})"?\(\)')
+_OF_THE_SESSION = (
+    *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
+    *("current_user", "current_role", "current_catalog", "session_user", "user", "pg_postmaster_start_time"),
+)
+"""Keywords, macros and date literals that DuckDB may replace by their value when it binds a query."""
+
+
+class _KnownTypes(dict[str, Sequence[str]]):
+    """The types of the columns of queries that read no relation."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__()
+
+
+class Binding:
+    """The planner's `Environment` for one statement. catalog: with the places of the tables as their shards."""
+
+    def __init__(self, context: Context, catalog: Catalog, group_count: int) -> None:
+        self._context = context
+        self._catalog = catalog
+        self._literals: dict[str, tuple[str, str]] = {}
+        self.group_count = group_count
+
+    def export(self, sql: str, parameters: Parameters) -> str:
+        """The bound plan of a query as SQL. Raises UnsupportedError, also for a query with a mistake."""
+        if max(map(most_columns, texts_reached(self._context, sql))) > _MOST_PIVOT_COLUMNS:
+            raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
+        with self._asking() as connection:
+            ((was_enabled,),) = duck.rows(
+                connection, "SELECT system.main.current_setting('enable_optimizer')"
+            )
+            # The optimizer would conclude from the empty tables here that the result is empty.
+            duck.execute(connection, "SET SESSION enable_optimizer = false")
+            try:
+                # DuckDB replaces some calls of now() and leaves others: one transaction gives all the same time.
+                duck.execute(connection, "BEGIN")
+                try:
+                    text = str(duck.rows(connection, f"EXPLAIN (SQL) {sql}", parameters)[0][1])
+                    for name in set(_CLOCK_CALL.findall(text)):
+                        self._literals[name] = _literal(connection, f"system.main.{name}()")
+                finally:
+                    duck.clean_up(connection, "ROLLBACK")
+            finally:
+                duck.clean_up(connection, f"SET SESSION enable_optimizer = {was_enabled}")
+        return text
+
+    def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
+        """As `Environment.table`."""
+        database, key = name[0], (name[-2].lower(), name[-1].lower())
+        shard = shard_of_database(database)
+        if database != stub_tables.DATABASE and shard is None:
+            return None
+        known, planned = self._context.gateway.catalog, self._catalog.tables.get(key)
+        if planned is not None and shard is None and key in known.grouped:
+            if stub_tables.has_states(known.grouped[key]):  # The planner would take them for their values.
+                raise UnsupportedError(f'the table "{planned.name}" has aggregate states')
+            made_by = known.grouped[key].made_by[:1]
+            planned = stub_tables.with_rowid(planned) if has_rowid else planned
+            return BoundTable(planned, 1, dict(pair for sql in made_by for pair in collations_in(sql)))
+        local = known.tables.get(key)
+        if planned is None or local is None or has_rowid or shard != local.placements[0]:
+            raise UnsupportedError(f'the plan reads "{name[-1]}" in a way that is not distributed')
+        if self._context.collations.has(local):
+            raise UnsupportedError(f'the local table "{local.name}" has a collation')
+        return BoundTable(planned, local.strategy.shard_count - 1, {})
+
+    def name_at_coordinator(self, table: Table) -> str:
+        """As `Environment.name_at_coordinator`."""
+        return view_name(table)
+
+    def functions(self) -> Mapping[str, Function]:
+        """As `Environment.functions`."""
+        return self._context.binder.functions()
+
+    def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
+        """As `Environment.types`."""
+        known = self._context.gateway.shared(_KnownTypes)
+        if (types := known.get(query)) is None:
+            with self._asking() as connection:
+                types = [str(row[1]) for row in duck.rows(connection, f"DESCRIBE {query}")]
+            if len(known) >= _MOST_TYPES:
+                known.clear()
+            if is_constant:
+                known[query] = types
+        return types
+
+    def literal(self, call: str) -> tuple[str, str]:
+        """As `Environment.literal`."""
+        key = call.removesuffix("()").rpartition(".")[2].strip('"') if call.endswith("()") else call
+        if key not in self._literals:
+            with self._asking() as connection:
+                self._literals[key] = _literal(connection, call)
+        return self._literals[key]
+
+    def values(self, constants: Sequence[str]) -> Sequence[Any] | None:
+        """As `Environment.values`."""
+        try:
+            with self._asking() as connection:
+                return duck.rows(connection, f"SELECT {', '.join(constants)}")[0]
+        except UnsupportedError:
+            return None
+
+    @contextmanager
+    def _asking(self) -> Iterator[duck.Connection]:
+        try:
+            with self._context.connections.trying() as connection:
+                yield connection
+        except QueryCanceledError:
+            raise
+        except Error as error:
+            raise UnsupportedError(f"DuckDB does not export its plan: {error.message}") from None
+
+
+def binds_the_same(context: Context, sql: str) -> bool:
+    """Whether a query has one bound plan for as long as the catalog, the settings and its parameters stay the same."""
+    says = sayer(sql, context.gateway.catalog)
+    varying = (name for name, function in context.binder.functions().items() if not function.consistent)
+    return not any(map(says, (*varying, *_OF_THE_SESSION)))
+
+
+def _literal(connection: duck.Connection, call: str) -> tuple[str, str]:
+    ((text, sql_type),) = duck.rows(connection, f"SELECT CAST({call} AS VARCHAR), system.main.typeof({call})")
+    return "NULL" if text is None else quote_string(text), sql_type

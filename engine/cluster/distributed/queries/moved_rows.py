@@ -1,0 +1,234 @@
+"""Rows that a query moves to groups, each as a temporary relation of the session there that reads them.
+
+The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
+rows of this database's own tables pass through this process.
+Promises: they go as fast as a group can keep them, a batch at a time. None are left behind when `drop` was called.
+Leaves to others: which rows move, and where to (`planner/distributed`), keeping them (`shuffle_source.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from ....executor.dml.staged_load import arrow_moves
+from ....executor.queries.fragment_schemas import Form, form_of
+from ....executor.queries.scan_counts import FragmentRun, counted_run
+from ....gateway.connections.transport import are_changed
+from ....gateway.participants.markers import BROADCAST, LAST_SCANS, MOVED_ROWS, NUMBERED, PROFILED
+from ....gateway.shards.aggregate_states import has_states
+from ....gateway.shards.names import user_table
+from ....gateway.shards.stub_tables import ROWID, numbered_view
+from ....monitoring.recorder import work
+from ....parser.parameters import parameters_in
+from ....planner.plan import MoveKind
+from ....planner.row_numbers import rowid_across_groups
+from ....storage import duck, interruption
+from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
+from ....types import Column, Parameters, quote_identifier
+from ..connections.fan_out import at_once
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....catalog.model import Table
+    from ....executor.context import Context
+    from ....executor.remote.group_sessions import GroupSessions
+    from ....gateway.services.groups import Offer
+    from ....planner.plan import Fragment, Move
+    from .planning import GroupPlan
+
+_BATCH_ROWS = 32_768
+_DESTINATION = '"destination of the row"'
+
+
+class MovedRows:
+    """Those of one query, whose groups these sessions read. is_lent: they are rolled back when it ends."""
+
+    def __init__(
+        self,
+        context: Context,
+        sessions: GroupSessions,
+        planned: GroupPlan,
+        parameters: Parameters,
+        *,
+        is_lent: bool,
+    ) -> None:
+        self._create = f"{MOVED_ROWS if is_lent else 'CREATE'} OR REPLACE TEMP TABLE"
+        self._context = context
+        self._sessions = sessions
+        self._planned = planned
+        self._parameters = parameters
+        self._forms = planned.forms
+        self._tables: dict[str, str] = {}
+        """What the rows of a move are called in each group that has them, by its name."""
+        self._left: list[tuple[str, str]] = []
+
+    def text(self, fragment: Fragment, shard: int) -> str:
+        """What a group runs for a fragment, once it was brought what that needs."""
+        is_narrowed = self._planned.plan.is_bound and bool(self._group(fragment, shard))
+
+        def name_of(table: Table) -> str:
+            if table.columns[-1] is ROWID:
+                return _numbered(table, fragment.place(shard))
+            return _projection(fragment, table) if is_narrowed else _name(table)
+
+        return fragment.sql(name_of, lambda move: self._tables[move.name], shard)
+
+    def bring(self, fragment: Fragment) -> None:
+        """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
+        for move in fragment.moves():
+            if move.name not in self._tables:
+                self.bring(move.source)
+                interruption.check()
+                self._move(move, {shard: self._group(fragment, shard) for shard in move.destinations})
+
+    @contextmanager
+    def profiled(self, group: str, sql: str, run: FragmentRun | None) -> Iterator[str]:
+        """Yield the text of a fragment for a group to run inside the block, and then ask what it has scanned."""
+        if run is None or not self._planned.plan.is_bound:
+            yield sql
+            return
+        yield sql + PROFILED
+        run.receive(text for (text,) in self._sessions.reader(group).execute(group, LAST_SCANS).fetchall())
+
+    def _group(self, fragment: Fragment, shard: int) -> str:
+        return self._planned.group_of(fragment.place(shard))
+
+    def _move(self, move: Move, readers: dict[int, str]) -> None:
+        """readers: the groups that get its rows, by their shards."""
+        form = self._form(move.source)
+        columns = form.columns
+        # The same for equal moves, so that groups know the texts and have their plans.
+        digest = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
+        table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {digest}')}"
+        self._left += [(group, table) for group in readers.values()]
+        sources = {self._group(move.source, shard): shard for shard in move.source.shards}
+        create = f"{self._create} {table} AS"
+        # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
+        has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
+        needs_table = (
+            has_destination
+            or are_changed(columns)
+            or has_states(columns)
+            or self._planned.plan.needs_statistics
+        )
+        listed = form.arrived if needs_table else "*"
+        making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
+        making += BROADCAST if move.kind.copies else ""
+        if move.kind is MoveKind.MATERIALIZE:
+            at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
+        elif "" in sources:
+            self._send(move, making, readers)
+        else:
+            self._pass(move, columns, making, readers, sources)
+
+    def _keep(self, move: Move, create: str, group: str, shard: int) -> None:
+        sql = f"{create} {self.text(move.source, shard)}"
+        with self.profiled(group, sql, counted_run()) as text, work(move.source.name, shard) as done:
+            made = self._sessions.reader(group).execute(group, text)
+            done.rows, done.bytes = max(0, made.rowcount), 0
+            made.close()
+
+    def drop(self) -> None:
+        """Take them away. Never raises."""
+        while self._left:
+            group, table = self._left.pop()
+            self._sessions.reader(group).drop(group, table)
+
+    def _form(self, fragment: Fragment) -> Form:
+        if fragment.name not in self._forms:
+            with self._context.connections.reader(None) as connection:
+                self._forms[fragment.name] = form_of(
+                    fragment, connection, stand_in(fragment), self._parameters, is_remote=True
+                )
+        return self._forms[fragment.name]
+
+    def _pass(
+        self,
+        move: Move,
+        columns: Sequence[Column],
+        making: str,
+        readers: dict[int, str],
+        sources: dict[str, int],
+    ) -> None:
+        """From groups to groups. making: the statement that keeps the rows. sources: the shard of each group."""
+        is_dealt = move.number_sql is not None and arrow_moves(columns)
+        # Rows of which Arrow cannot pick some go to all, and DuckDB picks.
+        is_picked = move.number_sql is not None and not is_dealt
+
+        copies = 1 if is_dealt else len(readers)
+
+        def offer(group: str) -> Offer:
+            sql = self._planned.marked(self._leaving(move, sources[group]))
+            with (
+                self.profiled(group, sql, counted_run()) as text,
+                work(move.source.name, sources[group]) as done,
+            ):
+                session = self._sessions.exchanging(group)
+                made = session.offer(text, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+                done.rows, done.bytes = made.rows, made.bytes * copies
+            return made
+
+        offers = at_once(offer, list(sources))
+
+        def take(shard: int) -> None:
+            picking = f" WHERE {_DESTINATION} = {shard}" if is_picked else ""
+            self._sessions.exchanging(readers[shard]).take(making + picking, offers, shard if is_dealt else 0)
+
+        at_once(take, list(readers))
+
+    def _send(self, move: Move, making: str, readers: dict[int, str]) -> None:
+        """From the tables of this database, as the session's connection sees them."""
+        sessions = {shard: self._sessions.exchanging(group) for shard, group in readers.items()}
+        for session in sessions.values():
+            session.hand_in(None)
+        # The query runs once, since it might give other rows the next time. Each group picks its own.
+        with work(move.source.name, move.source.shards[0]) as done:
+            done.bytes = 0
+            for batch in self._batches(self._leaving(move, move.source.shards[0])):
+                done.rows += batch.num_rows
+                done.bytes += batch.nbytes * len(sessions)
+                for part in parts(without_views(batch)):
+                    for session in sessions.values():
+                        session.hand_in(part)
+        for shard, group in readers.items():
+            picking = "" if move.number_sql is None else f" WHERE {_DESTINATION} = {shard}"
+            self._sessions.reader(group).execute(group, making + picking).close()
+
+    def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
+        """One at least: there is a table even if there are no rows."""
+        connection, parameters = self._context.connections.gateway, parameters_in(sql, self._parameters)
+        none = empty_batch(duck.arrow_schema(connection, sql, parameters))
+        return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
+
+    def _leaving(self, move: Move, shard: int) -> str:
+        """The query of the rows as they travel, with their destination behind them if each has its own."""
+        number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
+        return f"SELECT {self._form(move.source).leaving}{number} FROM ({self.text(move.source, shard)})"
+
+
+def stand_in(fragment: Fragment) -> str:
+    """A text that has the columns of a fragment in this process, and its rows if those are here."""
+    return fragment.row_type or fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
+
+
+def _projection(fragment: Fragment, table: Table) -> str:
+    """A table with the columns that a bound fragment mentions, which a group plans faster (`fragments.over_shards`)."""
+    text = "".join(piece for piece in fragment.pieces if isinstance(piece, str))
+    names = [quote_identifier(column.name) for column in table.columns]
+    return f"(SELECT {', '.join([name for name in names if name in text] or names[:1])} FROM {_name(table)})"
+
+
+def _numbered(table: Table, place: int) -> str:
+    """A group's part of a table with `rowid`, which is unique across groups."""
+    count = len(table.placements)
+    rowid = rowid_across_groups(table.placements.index(place), count) if count > 1 else "rowid"
+    return f"(SELECT * REPLACE ({rowid} AS rowid) FROM {NUMBERED}({user_table(table)}))"
+
+
+def _name(table: Table) -> str:
+    return numbered_view(table) if table.columns[-1] is ROWID else user_table(table)

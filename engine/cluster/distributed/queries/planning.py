@@ -1,0 +1,238 @@
+"""Plans of queries that read distributed tables.
+
+A query whose shard keys name one group is sent there as it is. Any other is bound by DuckDB and planned by
+`planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over copies of
+what it uses (`planner/fallback.py`).
+Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
+Leaves to others: running a plan (`query_execution.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Sequence
+from typing import TYPE_CHECKING
+
+from ....catalog.grouped import groups_for, planned_over
+from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
+from ....commands.ddl.user_types import written_out
+from ....commands.explain import check_binds
+from ....executor.context import Context
+from ....executor.remote.group_sessions import GroupSessions
+from ....gateway.connections.transport import are_plain
+from ....gateway.gateway import Gateway
+from ....gateway.participants.markers import BOUND, PLAIN_TYPES, PLANNED, marked
+from ....gateway.shards.stub_tables import numbered_name, with_rowid
+from ....lazy import dataclass
+from ....parser.fingerprint import number_parameters
+from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
+from ....planner.distributed.operators import UnsupportedError
+from ....planner.distributed.planner import plan_bound
+from ....planner.fallback import Source, plan_fallback
+from ....planner.plan import Fragment, Plan
+from ....planner.planner import route_query
+from ....types import Parameters
+from ..names.named_tables import called_macro, calls_sequence, scans_in, texts_reached
+from .binding import Binding, binds_the_same
+from .sampling import Samples
+
+if TYPE_CHECKING:
+    from ....executor.queries.fragment_schemas import Forms
+
+_NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
+"""A group has row numbers and global settings of its own."""
+_MARK = "OVER GROUPS "
+"""Before the texts by which shapes are kept: their places are no shards of this database."""
+
+
+@dataclass(frozen=True, slots=True)
+class GroupPlan:
+    """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too.
+
+    forms: what is known of its fragments.
+    """
+
+    plan: Plan
+    groups: Sequence[str]
+    reads_here: bool
+    forms: Forms
+
+    def group_of(self, place: int) -> str:
+        """Who reads at a place: a group, or nobody else than this database (empty).
+
+        What all have is read by one: by the first, whose session is most likely there.
+        """
+        return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
+
+    def fragments(self) -> list[Fragment]:
+        """Those of the plan, and those whose rows are moved to them."""
+        return self.plan.all_fragments()
+
+    def marked(self, sql: str) -> str:
+        """The query of a fragment whose form is known, as it is sent to a group."""
+        if not self.plan.is_bound:
+            return marked(sql, PLANNED)
+        is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
+        return marked(sql, PLANNED, BOUND, PLAIN_TYPES if is_plain else "")
+
+    def places(self) -> set[int]:
+        """Where they are read."""
+        return {fragment.place(shard) for fragment in self.fragments() for shard in fragment.shards}
+
+    def groups_read(self) -> set[str]:
+        """The groups that read some of it."""
+        return {self.group_of(place) for place in self.places()} - {""}
+
+
+class _BoundPlans(dict[Hashable, tuple[tuple[int, ...], Plan]]):
+    """The bound plans of one database, each with the size classes of its tables."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__()
+
+
+def plan_over(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+    *,
+    is_explained: bool = False,
+) -> GroupPlan:
+    """Plan a query of these tables. is_explained: with all estimates and hints. Raises errors.Error."""
+    planned = _plan(context, sessions, tables, sql, parameters, is_explained=is_explained)
+    if _exports_states(planned) and _has_several_duckdb_versions(context.gateway):
+        reason = "aggregate states cannot be exchanged while nodes run different versions of DuckDB"
+        return plan_gather(context, sessions, tables, sql, parameters, reason)
+    return planned
+
+
+def _exports_states(planned: GroupPlan) -> bool:
+    pieces = (piece for fragment in planned.fragments() for piece in fragment.pieces)
+    return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
+
+
+def _has_several_duckdb_versions(gateway: Gateway) -> bool:
+    """As during a rolling upgrade."""
+    return gateway.cluster is not None and len({node.duckdb for node in gateway.cluster.nodes()} - {""}) > 1
+
+
+def _plan(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+    *,
+    is_explained: bool,
+) -> GroupPlan:
+    groups, known = groups_for(tables), context.gateway.shared(_BoundPlans)
+    key = None if is_explained else _key(context, tables, sql, parameters)
+    sizes, plan = known.get(key, ((), None))
+    if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
+        return _over(context, sessions, plan, groups)
+    if (plan := _routed(context, tables, groups, sql, parameters)) is not None:
+        return _over(context, sessions, plan, groups)
+    catalog = planned_over(context.gateway.catalog, groups, with_others=True)
+    samples = Samples(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
+    binding = Binding(context, catalog, len(groups))
+    try:
+        exported = binding.export(sql, parameters)
+        plan = plan_bound(exported, binding, samples, catalog.version, with_estimates=is_explained)
+    except UnsupportedError as error:
+        if not context.connections.snapshots.is_held:  # Else a mistake would end the transaction too early.
+            check_binds(context, sql, 0, parameters)
+        return plan_gather(context, sessions, tables, sql, parameters, str(error))
+    if key is not None and samples.is_complete and not plan.reads_more and binds_the_same(context, sql):
+        if len(known) >= CAPACITY:
+            known.clear()
+        known[key] = Samples(context, sessions, groups, _tables_of(plan)).size_classes(), plan
+    return _over(context, sessions, plan, groups)
+
+
+def plan_gather(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+    reason: str,
+) -> GroupPlan:
+    """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
+    groups = groups_for(tables)
+    catalog, sources = planned_over(context.gateway.catalog, groups), []
+    texts = list(texts_reached(context, number_parameters(sql), expands=True))
+    # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
+    words = " ".join([*texts, repr(parameters)]).lower()
+    likely = {key for key in catalog.tables if key[1] in words or not key[1].isidentifier()} or set(
+        catalog.tables
+    )
+    for text in texts:
+        scans = []
+        for one, is_numbered in scans_in(context, text):
+            if one.table.key in likely:
+                table = catalog.tables[one.table.key]
+                scans.append(("main", numbered_name(table).lower()) if is_numbered else table.key)
+                catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
+        sources.append(Source(written_out(context.gateway, text), scans))
+    with context.binder.given(parameters) as binder:
+        plan = plan_fallback(sources, parameters, catalog, binder, reason)
+    return _over(context, sessions, plan, groups)
+
+
+def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:
+    """All that a bound plan depends on, but for the sizes of tables; None if it is not to be kept."""
+    gateway = context.gateway
+    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
+    is_shared = context.plans_are_shared and not context.temporaries and gateway.catalog.has_grouped(tables)
+    typed = plan_key(sql, parameters)
+    if not is_shared or typed is None or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT:
+        return None
+    settings = context.connections.deviating(gateway.settings_version) if gateway.settings_version else ()
+    return typed, values, gateway.catalog.version, settings
+
+
+def _tables_of(plan: Plan) -> list[Table]:
+    return [route.table for route in plan.routes]
+
+
+def _routed(
+    context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
+) -> Plan | None:
+    """The plan that sends the text of a query to one group, if one has all that it needs."""
+    if called_macro(context, sql) is not None or calls_sequence(sql) or _NOT_ROUTED.search(sql):
+        return None
+    in_force = context.gateway.catalog
+    catalog = planned_over(in_force, groups, context.temporaries, with_others=True)
+    planned = route_query(sql, parameters, catalog, context.binder)
+    if planned is None or _reads_here(groups, planned.plan):
+        return None
+    is_shared = context.plans_are_shared and not context.temporaries and in_force.has_grouped(tables)
+    if planned.shape is not None and is_shared:
+        context.plans.keep(_MARK + sql, planned.shape)
+    return planned.plan
+
+
+def known_group(
+    context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters
+) -> str | None:
+    """The group that has all that a query of this shape needs with these values; None if that is not known."""
+    if context.temporaries or not context.plans_are_shared:
+        return None
+    place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
+    return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
+
+
+def _over(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
+    forms = sessions.forms.of(plan, context.gateway.settings_version)
+    return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
+
+
+def _is_here(groups: Sequence[str], table: Table) -> bool:
+    """Whether a planned table is one of this database."""
+    return table.placements == (len(groups),)
+
+
+def _reads_here(groups: Sequence[str], plan: Plan) -> bool:
+    return plan.reads_more or any(_is_here(groups, route.table) for route in plan.routes)

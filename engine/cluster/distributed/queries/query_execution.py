@@ -1,0 +1,298 @@
+"""Runs a distributed query: each group answers its fragments, and this process merges them.
+
+What else a query reads is read here: tables of this database go to the groups where that moves less, all others meet
+the rows of the groups here.
+Promises: outside of transactions, a node that is lost before there are rows to give fails no query.
+Leaves to others: plans (`planning.py`), which moment the groups show (`transactions/consistent_snapshots.py`), what is
+seen here (`transactions/local_tables.py`), bringing the parts together (`executor/queries/streamed_binding.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....admin.system_tables.population import fill_system_tables
+from ....errors import Error, OperationalError, ProgrammingError
+from ....executor.context import Context
+from ....executor.queries import streamed_binding
+from ....executor.queries.cardinality_feedback import learn_from_run
+from ....executor.remote.failover_wait import is_refusal
+from ....executor.remote.group_sessions import GroupSessions, is_loss
+from ....gateway.composed import at_position
+from ....gateway.results.query_start import exactly
+from ....gateway.results.result import Result
+from ....lazy import logger
+from ....monitoring.recorder import recording
+from ....parser.pivots import with_values
+from ....planner.spreading import bytes_read
+from ....planner.tier import Tier
+from ....storage import duck, interruption
+from ....storage.rows import HANDED_IN
+from ....types import Parameters
+from ..connections import replicas
+from ..connections.answers import arrow_wanted
+from ..transactions import consistent_snapshots
+from ..transactions.local_tables import read_beside
+from .moved_rows import MovedRows, stand_in
+from .planning import GroupPlan, known_group, plan_gather, plan_over
+from .statistics import GroupStatistics
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....catalog.model import GroupedTable
+    from ....executor.queries.scan_counts import FragmentRun
+    from ....gateway.connections import SessionConnections
+    from ....planner.plan import Fragment
+
+log = logger("duckraft.planner")
+
+_NOT_BOUND = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
+"""The SQLSTATEs of a text that DuckDB cannot parse or bind."""
+_TRIES = 4
+_WAITED_S = 2.0
+"""Who is refused after so long has waited for a group's new primary already."""
+
+
+class _ReaderLostError(OperationalError):
+    """The connection to a node that read a group has ended. The client's own has not."""
+
+    sqlstate = "57P03"
+    retryable = True
+
+
+class GroupReads:
+    """As `executor/queries/replica_scan.py` has it: who reads what of one plan.
+
+    lender: who gets the sessions back when nothing more is read; None if they are in the user's transaction.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        sessions: GroupSessions,
+        planned: GroupPlan,
+        parameters: Parameters,
+        lender: GroupSessions | None,
+    ) -> None:
+        self._sessions = sessions
+        self._planned = planned
+        self._lender = lender
+        self._is_in_transaction = lender is None
+        self._moved = MovedRows(context, sessions, planned, parameters, is_lent=lender is not None)
+
+    def look(
+        self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
+    ) -> dict[int, duck.Connection]:
+        """No connection has a snapshot: the groups have theirs, and any knows the columns of the tables."""
+        del connections, numbers, moves
+        return {}
+
+    def text(self, fragment: Fragment, shard: int) -> str:
+        """What a group runs. It has the tables under the names that users give them."""
+        return self._moved.text(fragment, shard)
+
+    are_apart = True
+
+    def bring(self, fragment: Fragment) -> None:
+        """Bring the groups of a fragment what it needs of others. Raises errors.Error."""
+        self._moved.bring(fragment)
+
+    def stand_in(self, fragment: Fragment) -> str:
+        """A text that has the columns of a fragment here."""
+        return stand_in(fragment)
+
+    def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
+        """Each group reads once: it has all its parts of a table as one."""
+        return [[shard] for shard in {place(shard): shard for shard in shards}.values()]
+
+    def node_of(self, shard: int) -> str:
+        """The group that reads."""
+        return self._planned.group_of(shard)
+
+    def is_elsewhere(self, shard: int) -> bool:
+        """Whether a group has it."""
+        return shard < len(self._planned.groups)
+
+    def rows(
+        self,
+        shard: int,
+        settings: Sequence[tuple[str, Parameters]],
+        sql: str,
+        parameters: Parameters,
+        here: Callable[[], Generator[pa.RecordBatch]],
+        run: FragmentRun | None,
+    ) -> Generator[pa.RecordBatch | None]:
+        """The rows of a query in a group. Raises errors.Error."""
+        del settings, here  # The session there has them.
+        group = self.node_of(shard)
+        reader = self._sessions.reader(group)
+        try:
+            with (
+                self._moved.profiled(group, self._planned.marked(sql), run) as text,
+                closing(reader.execute(group, text, parameters, arrow=exactly)) as result,
+            ):
+                yield from result.batches()
+        except Error as error:
+            raise _as_told(error) from None
+
+    def close(self) -> None:
+        """Nothing more is read. Closing twice is fine."""
+        lender, self._lender = self._lender, None
+        if lender is not None:
+            lender.give_back(self._sessions)  # What was moved there goes with their transactions.
+        elif self._is_in_transaction:
+            self._moved.drop()
+
+
+def run_query(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+) -> Result:
+    """Run a query that reads these distributed tables. Raises errors.Error."""
+    if (group := known_group(context, tables, sql, parameters)) is not None:
+        context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+        return _run_in(context, sessions, group, sql, parameters)
+    fill_system_tables(context.gateway, sql)
+    sql = with_pivot_values(context, sql)
+    planned = plan_over(context, sessions, tables, sql, parameters)
+    try:
+        return _first_rows(context, sessions, planned, sql, parameters)
+    except ProgrammingError as error:
+        # The text binds, so the plan has a fault. Once a transaction has failed, nothing can run in it any more.
+        is_alone = context.connections.transactions.current is None
+        if not planned.plan.is_bound or not is_alone or error.sqlstate not in _NOT_BOUND:
+            raise
+        log.warning("distributed plan failed, running the query without it: %s", error.message)
+        planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
+        return _first_rows(context, sessions, planned, sql, parameters)
+
+
+def with_pivot_values(context: Context, sql: str) -> str:
+    """A query whose PIVOTs list their values, which DuckDB cannot look up in groups. Raises errors.Error."""
+    return with_values(sql, lambda query: [value for (value,) in context.run_for(None, query).fetchall()])
+
+
+def _first_rows(
+    context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
+) -> Result:
+    """Run a query until it has rows to give. If a node is lost before, it begins anew with those that are left."""
+    transaction = context.connections.transactions.current
+    is_bound = transaction is not None and (
+        sessions.begun or sessions.reads_to_write or not transaction.isolation.sees_anew
+    )
+    is_once = is_bound or HANDED_IN in sql or (transaction is not None and planned.reads_here)
+    left = 1 if is_once else _TRIES
+    while True:
+        began_s, left = time.monotonic(), left - 1
+        try:
+            with recording():  # For the estimates.
+                return run_plan(context, sessions, planned, sql, parameters)
+        except Error as error:
+            has_waited = (
+                is_refusal(error)
+                and not isinstance(error, _ReaderLostError)
+                and time.monotonic() - began_s > _WAITED_S
+            )
+            if has_waited or not left or not is_loss(error):
+                raise _as_told(error) from None
+        interruption.check()
+
+
+def _as_told(error: Error) -> Error:
+    """The same, unless the client would take it for the loss of its own connection."""
+    if error.sqlstate not in ("08001", "08006"):
+        return error
+    return _ReaderLostError(
+        "a node running part of this query became unreachable",
+        detail=error.message,
+        hint="Retry the query. Another node of the same replication group will be used.",
+    )
+
+
+def run_plan(
+    context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
+) -> Result:
+    """Run a query by its plan. Raises errors.Error."""
+    plan = planned.plan
+    context.execution.plan, context.execution.tier = plan, plan.tier
+    if plan.tier is Tier.ROUTE and plan.shard is not None:
+        return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
+    start = partial(_start, context, sessions, planned, None if plan.is_bound else parameters)
+    has_rowid = "rowid" in sql.lower()
+    is_over_views = plan.is_bound and not has_rowid
+    if planned.reads_here:
+        return read_beside(context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views)
+    known = GroupStatistics(context.gateway, sessions, planned.groups)
+    read_by = consistent_snapshots.reading(
+        context,
+        sessions,
+        planned.groups_read(),
+        # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
+        is_large=not has_rowid and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES,
+        is_over_views=is_over_views,
+    )
+    return start(read_by, {})
+
+
+def _run_in(
+    context: Context, sessions: GroupSessions, group: str, sql: str, parameters: Parameters
+) -> Result:
+    """Have one group run the user's own text."""
+
+    def run(by: GroupSessions) -> Result:
+        return passed_on(by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True))
+
+    if consistent_snapshots.has_entered(context, sessions, [group]):
+        return run(sessions)
+    return replicas.read_alone(context, sessions, group, run) or run(sessions)
+
+
+def _start(
+    context: Context,
+    sessions: GroupSessions,
+    planned: GroupPlan,
+    parameters: Parameters,
+    read_by: GroupSessions,
+    substitutes: Mapping[str, str],
+) -> Result:
+    for old, new in substitutes.items():
+        merge = tuple(one.replace(old, new) if isinstance(one, str) else one for one in planned.plan.merge)
+        planned = replace(planned, plan=replace(planned.plan, merge=merge))
+    reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
+    try:
+        with at_position(None):
+            result = streamed_binding.start(
+                context.connections,
+                planned.plan,
+                parameters,
+                context.collations.has,
+                planned.places(),
+                context.wants_arrow,
+                reads,
+                planned.forms,
+            )
+    except BaseException:
+        reads.close()
+        raise
+    return learn_from_run(context, planned.plan, result)
+
+
+def passed_on(result: Result) -> Result:
+    """A result from a group, as one of this session."""
+    if not result.columns:
+        return Result((), result.tag, rowcount=result.rowcount)
+    own = partial(Result, result.columns, result.tag, rowcount=result.rowcount, on_close=result.close)
+    if not result.comes_as_arrow:
+        return own(source=result)
+    from ....gateway.results.arrow import ArrowRows  # Late: it needs Arrow.
+
+    return own(arrow=ArrowRows(result.fetch_record_batch().schema, result.batches(), waits=True))

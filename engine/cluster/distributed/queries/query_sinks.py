@@ -1,0 +1,79 @@
+"""Statements that store the rows of a distributed query: INSERT … SELECT, CREATE TABLE … AS, COPY … TO.
+
+The query runs as any other. Its rows are kept, on disk if they are many, until the rest of the statement reads them as
+the table `storage.rows.HANDED_IN`: both may need the session's connection.
+Promises: memory is bounded.
+Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+
+from ....errors import InternalError
+from ....executor.context import Context
+from ....executor.dml.uploaded_rows import handed_in
+from ....gateway.connections.transport import arrived, select_lists
+from ....gateway.connections.unions import has_union
+from ....gateway.results.query_start import exactly
+from ....gateway.results.result import Result
+from ....gateway.results.row_source import BATCH_ROWS
+from ....gateway.shards.aggregate_states import has_states
+from ....parser.classify import StatementKind
+from ....parser.copy_to import parse_copy_to
+from ....parser.fingerprint import number_parameters
+from ....parser.names import folded
+from ....parser.parameters import parameters_in
+from ....parser.statement import Statement
+from ....storage.rows import HANDED_IN
+from ....types import Parameters, quote_identifier
+from ...forwarding.fed_statements import ALL_ROWS, Fed, collated_rest, take_apart
+
+
+def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement whose query reads distributed tables, and whose target is none. Raises errors.Error."""
+    is_copy = statement.kind is StatementKind.COPY_TO
+    fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
+    if fed is None:
+        raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
+    arriving, result = carried_answer(
+        context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
+    )
+    with closing(result), result.fetch_record_batch() as rows:
+        source = f"SELECT {arriving} FROM {quote_identifier(HANDED_IN)}"
+        rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
+        return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
+
+
+def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
+    parts = parse_copy_to(number_parameters(statement.text))
+    if parts is None:
+        return None
+    rest = f"COPY ({ALL_ROWS}) {parts.rest}"
+    return Fed(parts.query, parameters_in(parts.query, parameters), rest, parameters_in(rest, parameters))
+
+
+def carried_answer(
+    context: Context, query: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
+) -> tuple[str, Result]:
+    """A select list that restores the columns of a query, no two of one name, and its rows as they travel.
+
+    run: gives exact Arrow. The rows need no connection any more. Raises errors.Error.
+    """
+    with context.binder.given(parameters) as binder:
+        columns = binder.describe(query) or ()  # Running it tells what is wrong.
+        are_distinct = len({folded(column.name) for column in columns}) == len(columns)
+        if not are_distinct:
+            columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
+    listed = ""
+    if columns and (not are_distinct or has_states(columns) or any(has_union(one.type) for one in columns)):
+        with context.connections.trying() as connection:
+            out, listed = select_lists(connection, query, columns, parameters)
+        query = f"SELECT {out} FROM ({query}\n)"
+    result = run(query, parameters)
+    if not result.keep(BATCH_ROWS):
+        result.move(context.gateway.scratch.path)
+    result.check()
+    return listed or arrived(result.columns, {}), result

@@ -1,0 +1,342 @@
+"""Rows of distributed tables for a statement that runs on the coordinator's own DuckDB connection.
+
+The query of an INSERT, and each subquery that can run by itself, runs first as a distributed query:
+
+    UPDATE local SET v = (SELECT max(a) FROM d)    becomes    UPDATE local SET v = (SELECT * FROM temp."duckraft …")
+
+Of a relation that is joined to the target, or correlated with it, the matching rows are fetched. None of this
+applies to UPDATE, DELETE and MERGE of a distributed table, which are one distributed query.
+Promises: memory is bounded; rows keep their collations; nothing is left behind.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, nullcontext
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from sqlglot import exp
+
+from ....commands.ddl.user_types import written_out
+from ....errors import Error, ProgrammingError
+from ....executor.dml.given_rows import typed_rows
+from ....executor.dml.volatility import unsteady_call
+from ....executor.queries.row_numbers import with_rowids
+from ....executor.remote.group_sessions import sessions_of
+from ....gateway.composed import Composed, at_position, check, numbered_from
+from ....gateway.connections.carrying import make_like
+from ....gateway.listing import listing_sql
+from ....gateway.results.query_start import WantsArrow, exactly
+from ....gateway.results.row_source import BATCH_ROWS
+from ....gateway.shards.names import user_table
+from ....gateway.shards.stub_tables import empty_table
+from ....parser.classify import StatementKind
+from ....parser.dml import Match, parse_change
+from ....parser.fingerprint import number_parameters
+from ....parser.insert import parse_insert
+from ....parser.lexer import significant
+from ....parser.names import name_at
+from ....parser.parameters import check_parameters, parameters_in
+from ....parser.reader import Reader
+from ....parser.references import BEGINS_QUERY, Sort, references
+from ....parser.statement import Statement
+from ....planner.analysis import analyse
+from ....planner.gather import mentioned_names, needed_columns
+from ....planner.row_numbers import with_row_numbers
+from ....planner.target_keys import member_condition, needed_rows
+from ....storage import duck
+from ....storage.arriving import arriving
+from ....storage.rows import ROWS_NAME
+from ....types import Parameters, quote_identifier, quote_string
+from ...forwarding.carried_collations import collations_of, with_collations
+from ..connections.metadata_group import is_primary
+from ..names.named_tables import called_macro, read_by_query
+from ..transactions.consistent_snapshots import one_snapshot
+from ..transactions.local_tables import tables_at_home
+from .query_execution import run_query
+from .query_sinks import carried_answer
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....executor.context import Context
+    from ....gateway.results.result import Result
+
+
+def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
+    """Whether a text reads rows that the gateway connection does not show to a statement with this target."""
+    if read_by_query(context, text):
+        return True
+    if target is None or not target.is_distributed:
+        return False
+    is_current = is_primary(context) and not context.connections.transactions.writers()
+    return not is_current and bool(tables_at_home(context, text))
+
+
+def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
+    """Whether DML has to be `localized`."""
+    if not context.gateway.catalog.grouped or statement.kind in (
+        StatementKind.TRUNCATE,
+        StatementKind.COPY_FROM,
+    ):
+        return False
+    if target is None or not target.is_distributed:
+        return is_remote(context, statement.text)
+    parts = parse_insert(statement.text) if statement.kind is StatementKind.INSERT else None
+    if parts is None or (
+        parts.is_values and not _subqueries(parts.body) and not called_macro(context, parts.body)
+    ):
+        return False
+    return is_remote(context, parts.query, target)
+
+
+def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None) -> Result:
+    """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
+    sessions, execution = sessions_of(context), context.execution
+    text = written_out(context.gateway, sql)
+    tables = read_by_query(context, text) or sessions.planned.tables[:1]
+    sessions.planned.add(tables)
+    before = context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier
+    context.wants_arrow, sessions.reads_to_write = wants, True
+    try:
+        return run_query(context, sessions, tables, text, parameters)
+    finally:
+        context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier = before
+
+
+@contextmanager
+def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[str]:
+    """Run a query; inside the block, the gateway connection can read its rows once by the text given.
+
+    parameters: of the whole statement. Raises errors.Error.
+    """
+    run, name = partial(run_within, context, wants=exactly), _new_name()
+    listed, result = carried_answer(context, query, parameters_in(query, parameters), run)
+    with (
+        closing(result),
+        result.fetch_record_batch() as rows,
+        arriving(context.connections.gateway, name, rows.schema, rows),
+    ):
+        yield f"SELECT {listed} FROM {quote_identifier(name)}"
+
+
+def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a query about the definition or storage of tables; None for any other statement. Raises errors.Error."""
+    connection = context.connections.gateway
+
+    def fetch(table: Table, call: str) -> str:
+        name = f"temp.{quote_identifier(_new_name())}"
+        stack.callback(duck.drop_table, connection, name)
+        make_like(connection, name, f"FROM {call.partition('(')[0]}({quote_string(empty_table(table))})")
+        for group in table.groups[: len(table.placements)]:
+            with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exactly)) as part:
+                rows = part.fetch_record_batch()
+                with arriving(connection, ROWS_NAME, rows.schema, rows):
+                    duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
+        return name
+
+    with ExitStack() as stack:
+        if (text := listing_sql(context.gateway, sql, fetch)) is None:
+            return None
+        result = run_within(context, text, parameters, context.wants_arrow)
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        return result
+
+
+@contextmanager
+def localized(
+    context: Context, statement: Statement, parameters: Parameters, target: Table | None
+) -> Iterator[str]:
+    """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
+    text = number_parameters(statement.text)
+    check_parameters(text, parameters)
+    with _error_position(context, statement, parameters), ExitStack() as stack, at_position(None):
+        rewrite = _Rewrite(context, stack, parameters, target)
+        tables = () if _is_one_query(statement.kind, text) else read_by_query(context, text)
+        with (
+            one_snapshot(context, sorted({group for one in tables for group in one.groups}))
+            if tables
+            else nullcontext()
+        ):
+            if statement.kind is StatementKind.INSERT:
+                text = rewrite.source(text)
+            if target is None or not target.is_distributed:
+                text = rewrite.tables(rewrite.subqueries(rewrite.joined(rewrite.numbered(text))))
+        yield text
+
+
+def _is_one_query(kind: StatementKind, text: str) -> bool:
+    parts = parse_insert(text) if kind is StatementKind.INSERT else None
+    return parts is not None and not _subqueries(parts.tail)
+
+
+@contextmanager
+def _error_position(context: Context, statement: Statement, parameters: Parameters) -> Iterator[None]:
+    """Restore the position of an error in an INSERT's query, if binding the user's text raises the same error.
+
+    Binding may also fail for a valid query: DuckDB reads the table to find the columns of a PIVOT.
+    """
+    try:
+        yield
+    except ProgrammingError as error:
+        is_insert = statement.kind is StatementKind.INSERT
+        parts = parse_insert(number_parameters(statement.text)) if is_insert else None
+        if parts is None or parts.is_values or parts.prefix:
+            raise
+        query = Composed(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))
+        try:
+            with numbered_from(statement.text):
+                check(context.connections.gateway, query, parameters)
+        except Error as located:
+            if located.message == error.message:
+                raise located from None
+        raise
+
+
+class _Rewrite:
+    """Replaces the parts of a text that read remote rows. stack: gets what releases the fetched rows."""
+
+    def __init__(
+        self, context: Context, stack: ExitStack, parameters: Parameters, target: Table | None
+    ) -> None:
+        self._context = context
+        self._stack = stack
+        self._parameters = parameters
+        self._target = target
+
+    def numbered(self, text: str) -> str:
+        """Make a subquery of each distributed table whose `rowid` is used: a copy has numbers of its own."""
+        if "rowid" not in text.lower():
+            return text
+        context, placed = self._context, self._context.gateway.placed
+        remote = replace(placed, tables={key: placed.tables[key] for key in placed.grouped})
+        return with_row_numbers(text, remote, context.connections.transactions.numbered, context.temporaries)
+
+    def source(self, text: str) -> str:
+        """Fetch the rows that an INSERT inserts."""
+        context, parts = self._context, parse_insert(text)
+        if parts is None or not is_remote(context, parts.query, self._target):
+            return text
+        query, end = parts.query, parts.body_start + len(parts.body)
+        if parts.is_values and (rows := typed_rows(context.gateway, parts)) is not None:
+            query = parts.prefix + " UNION ALL ".join(
+                f"SELECT {at} AS n, {row}" for at, row in enumerate(rows)
+            )
+            query = f"SELECT * EXCLUDE (n) FROM ({query}) ORDER BY n ASC"
+        source = self._stack.enter_context(fetched(context, with_rowids(context, query), self._parameters))
+        listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
+        start = 0 if _subqueries(parts.tail) else len(parts.prefix)
+        return f"{text[start : parts.body_start]} {'BY NAME' * parts.by_name} {listed} {source} {text[end:]}"
+
+    def subqueries(self, text: str) -> str:
+        """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
+        tables = _relation_starts(text)
+        placed = self._context.gateway.placed
+        analysis = None if self._target is None else analyse(text, placed)
+        for start, end in reversed(_subqueries(text)):
+            query = text[start:end]
+            is_closed = all(start + at in tables for at in _relation_starts(query))
+            if is_closed and is_remote(self._context, query) and self._binds(query):
+                with self._context.binder.given(self._parameters) as binder:
+                    is_member = analysis and member_condition(analysis, placed, binder, start, end, "v")
+                if is_member:
+                    query = f"SELECT DISTINCT * FROM ({query}\n) AS members(v) WHERE {is_member}"
+                text = f"{text[:start]}SELECT * FROM {self._stored(query)}{text[end:]}"
+        return text
+
+    def tables(self, text: str) -> str:
+        """Fetch the distributed tables that are left, and the views that read some."""
+        context, stored = self._context, dict[str, str]()
+        analysis = analyse(text, context.gateway.placed, must=True) if is_remote(context, text) else None
+        if analysis is None:
+            return text
+        nodes = {
+            node.parts[0].meta.get("start"): node for node in analysis.root.find_all(exp.Table) if node.parts
+        }
+        with context.binder.given(self._parameters) as binder:
+            rows = needed_rows(analysis, context.gateway.placed, binder, context.temporaries)
+        names = mentioned_names(analysis)
+        needed = {
+            ref.start: f"SELECT {needed_columns(ref.table, names)} FROM {user_table(ref.table)} WHERE {condition}"
+            for ref, condition in rows.items()
+        }
+        for one in reversed(references(significant(text)).names):
+            query = f"SELECT * FROM {text[one.start : one.end]}"
+            if one.sort is Sort.RELATION and one.start in nodes and is_remote(context, query):
+                query = needed.get(one.start, query)
+                if query not in stored:
+                    stored[query] = self._stored(query)
+                alias = "" if nodes[one.start].alias else f" AS {quote_identifier(one.name[-1])}"
+                text = f"{text[: one.start]}{stored[query]}{alias}{text[one.end :]}"
+        return text
+
+    def joined(self, text: str) -> str:
+        """Fetch the rows that have a match, if a write joins one relation and ignores its other rows."""
+        context, parts = self._context, parse_change(text)
+        if parts is None or parts.source is None or parts.source.offset is None or parts.condition is None:
+            return text
+        source, condition, alias = parts.source.text, parts.condition.text, _alias_of(parts.source.text)
+        if alias is None or any(one.match is Match.BY_TARGET for one in parts.clauses):
+            return text
+        if (
+            "rowid" in text.lower()
+            or unsteady_call(significant(parts.prefix.text + condition))
+            or called_macro(context, condition)
+        ):
+            return text  # The condition is evaluated twice.
+        schema = "" if parts.target[1:] else "main."  # A CTE may have the target's name.
+        name = schema + text[parts.target_start : parts.target_end]
+        target = f"{name} AS {quote_identifier(parts.alias or parts.target[-1])}"
+        query = f"{parts.prefix.text}SELECT * FROM {source} WHERE EXISTS (FROM {target} WHERE {condition}\n)"
+        if not is_remote(context, f"FROM {source}") or not self._binds(query):
+            return text
+        start = parts.source.offset
+        return f"{text[:start]}{self._stored(query)} AS {alias}{text[start + len(source) :]}"
+
+    def _binds(self, query: str) -> bool:
+        with self._context.binder.given(self._parameters) as binder:
+            return binder.describe(query) is not None
+
+    def _stored(self, query: str) -> str:
+        """A temporary table with the rows of a query."""
+        context, name = self._context, f"temp.{quote_identifier(_new_name())}"
+        connection = context.connections.gateway
+        collations = collations_of(context, query, parameters_in(query, self._parameters))
+        self._stack.callback(duck.drop_table, connection, name)
+        with fetched(context, with_rowids(context, query), self._parameters) as rows:
+            duck.execute(connection, f"CREATE TEMP TABLE {name} AS {with_collations(rows, collations)}")
+        return name
+
+
+def _alias_of(source: str) -> str | None:
+    """The name of the relation in a FROM clause; None if it has none, or if there are several."""
+    reader = Reader(source)
+    _, at = name_at(reader.lexemes, 0) or ((), 0)
+    if reader.symbol(at) == "(":
+        at = (reader.closing(at) or 0) + 1
+    at += reader.word(at) == "AS"
+    return reader.lexemes[-1].text if reader.end - at <= 1 and not reader.symbol(reader.end - 1) else None
+
+
+def _subqueries(text: str) -> list[tuple[int, int]]:
+    """The spans of the outermost queries in parentheses."""
+    reader, spans, index = Reader(text), [], 0
+    while index < reader.end:
+        behind = reader.closing(index) if reader.symbol(index) == "(" else None
+        if behind is not None and reader.word(index + 1) in BEGINS_QUERY:
+            spans.append((reader.lexemes[index].end, reader.lexemes[behind].start))
+            index = behind
+        index += 1
+    return spans
+
+
+def _relation_starts(text: str) -> set[int]:
+    """Where a text names tables and views, other than its own CTEs."""
+    return {one.start for one in references(significant(text)).names if one.sort is Sort.RELATION}
+
+
+def _new_name() -> str:
+    return f"duckraft fetched {uuid.uuid4().hex}"

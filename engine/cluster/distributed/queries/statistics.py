@@ -1,0 +1,83 @@
+"""How much the groups have of each table: they are asked now and then, when a plan depends on it."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from ....errors import Error
+from ....gateway.gateway import Gateway
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....executor.remote.group_sessions import GroupSessions
+
+_KNOWN_S = 30.0
+"""For so long an answer is good. A table that is new to it is asked for at once."""
+
+_ASKED = "SELECT table_schema, table_name, sum(rows), sum(bytes) FROM duckraft.shards GROUP BY ALL"
+
+Sizes = Mapping[tuple[str, str], tuple[int, int]]
+"""(rows, bytes) of the tables, by their keys."""
+
+
+class KnownSizes:
+    """What the groups told last, for all sessions of a database. Safe for threads."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._lock = threading.Lock()
+        self._told: dict[str, tuple[float, int, Sizes]] = {}
+
+    def of(self, sessions: GroupSessions, group: str, version: int) -> Sizes:
+        """Those of a group. version: of the catalog, whose tables all count."""
+        with self._lock:
+            asked_s, known_version, sizes = self._told.get(group, (0.0, -1, {}))
+            if known_version == version and time.monotonic() - asked_s < _KNOWN_S:
+                return sizes
+            # Whoever else asks meanwhile makes do with what is known.
+            self._told[group] = (time.monotonic(), version, sizes)
+        lent = sessions.lend()  # It is no part of the user's transaction.
+        try:
+            rows = lent.execute(group, _ASKED).fetchall()
+        except Error:
+            return sizes  # Whoever reads there will hear of it.
+        finally:
+            sessions.give_back(lent)
+        sizes = {
+            (str(schema).lower(), str(name).lower()): (int(count or 0), int(size or 0))
+            for schema, name, count, size in rows
+        }
+        with self._lock:
+            self._told[group] = (time.monotonic(), version, sizes)
+        return sizes
+
+
+class GroupStatistics:
+    """The sizes of tables for one query. groups: by the places of the planned tables; local tables come last."""
+
+    def __init__(self, gateway: Gateway, sessions: GroupSessions, groups: Sequence[str]) -> None:
+        self._gateway = gateway
+        self._known = gateway.shared(KnownSizes)
+        self._version = gateway.catalog.version
+        self._sessions = sessions
+        self._groups = groups
+
+    def rows(self, table: Table, shard: int) -> int:
+        """About how many rows a group has."""
+        return self._sizes(table, shard)[0]
+
+    def bytes(self, table: Table, shard: int) -> int:
+        """About how many bytes these rows take when they are moved, uncompressed."""
+        return self._sizes(table, shard)[1]
+
+    def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
+        place = 0 if table.is_reference else table.placements[shard]
+        if place == len(self._groups):
+            here = self._gateway.catalog.tables[table.key]
+            numbers, known = range(here.strategy.shard_count), self._gateway.statistics
+            return sum(known.rows(here, each) for each in numbers), sum(
+                known.bytes(here, each) for each in numbers
+            )
+        return self._known.of(self._sessions, self._groups[place], self._version).get(table.key, (0, 0))

@@ -1,0 +1,373 @@
+"""The participant for distributed tables: each call goes to the session's sessions in their replication groups.
+
+A shard is one group. All copies of a reference table are one shard, which is written everywhere and read anywhere.
+Promises: groups are locked in the order of their names. Only a group that has written rows, or locked some on request,
+takes part in two-phase commit. A statement that is one text for one group needs one round trip.
+Leaves to others: the commit (`transactions/two_phase_commit.py`), queries (`queries/remote_rows.py`).
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import astuple
+from typing import TYPE_CHECKING, Any
+
+from ...commands.ddl.user_types import written_out
+from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...gateway.composed import Composed, at_position, in_statement
+from ...gateway.connections.carrying import BATCH_ROWS, make_like
+from ...gateway.connections.transport import arrived, leaving
+from ...gateway.participants.instants import with_values
+from ...gateway.participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
+from ...gateway.participants.markers import LOCKED, NUMBERED, REQUEST, TAKES_BATCHES
+from ...gateway.participants.placed_rows import placement_sql
+from ...gateway.participants.requests import decoded, encoded
+from ...gateway.results.lossless import lossless
+from ...gateway.results.query_start import exactly
+from ...gateway.results.result import Result
+from ...gateway.shards.aggregate_states import has_states
+from ...gateway.shards.names import user_table
+from ...gateway.shards.stub_tables import empty_table, numbered_view
+from ...monitoring.recorder import CHANGE, work
+from ...parser.lexer import significant
+from ...parser.parameters import parameters_in
+from ...planner.row_numbers import group_and_rowid
+from ...storage import duck
+from ...storage.arriving import arriving
+from ...storage.returning import Kept, run_returning
+from ...storage.rows import HANDED_IN, ROWS_NAME
+from ...transactions.locks import Mode
+from ...types import Column, Parameters, Row, quote_identifier
+from .connections import loads
+from .names.named_tables import called_macro, calls_sequence
+from .queries import remote_rows
+from .transactions.consistent_snapshots import enter
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...catalog.model import Table
+    from ...executor.context import Context
+    from ...gateway.connections.locked_rows import Key, LockedRows
+    from ...gateway.gateway import Gateway
+    from ...parser.statement import Statement
+    from ...transactions.key_locks import ValueLock
+    from ...transactions.waiting import IfTaken
+
+
+class RoundRobin:
+    """Where the next load of a table without a shard key begins. One for all sessions of a database."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self.turns = itertools.count()
+
+
+class RemoteParticipant:
+    """Implements `participants.interface.Remote` for one session."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._placement: tuple[Table, str] | None = None
+        self._targets: Sequence[LockedRows] = ()
+        self._are_locked = True
+        """Whether the targets are. That is put off: a group that gets the user's text locks for itself."""
+
+    @property
+    def _sessions(self) -> GroupSessions:
+        return sessions_of(self._context)
+
+    # Locks
+
+    @contextmanager
+    def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
+        outer = self._targets, self._are_locked
+        self._targets, self._are_locked = targets, False
+        try:
+            yield
+        finally:
+            self._targets, self._are_locked = outer
+
+    def _lock_targets(self) -> None:
+        if not self._are_locked:
+            self._are_locked = True
+            for rows in sorted(self._targets, key=lambda one: one.table.key):
+                for group, keys in () if rows.is_batch else _keys_by_group(rows):
+                    self._call(group, "lock", rows.table, keys, False, "wait")
+
+    def _lock_for_streams(self, table: Table) -> None:
+        """Take in order the table locks that the groups would take in any order, as a batch streams into them."""
+        for group in sorted(table.groups):
+            if self._call(group, "placement", table).endswith(TAKES_BATCHES):
+                self._call(group, "lock_table", table, int(Mode.INTENTION_EXCLUSIVE), "wait")
+            else:
+                self._call(group, "lock", table, None, False, "wait")
+
+    def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+        for group, keys in _keys_by_group(rows):
+            if not self._call(group, "lock", rows.table, keys, shared, wait):
+                return False
+            self._sessions.changed.add(group)
+        return True
+
+    def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
+        for group, keys in _keys_by_group(rows):
+            self._call(group, "unlock", rows.table, keys, shared)
+
+    def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
+        for group in sorted(table.groups):
+            self._call(group, "lock_table", table, int(mode), wait)
+            self._sessions.changed.add(group)
+
+    def lock_values(
+        self, table: Table, shards: Collection[int], lock: ValueLock, wait: ValueWait = "wait"
+    ) -> bool:
+        values = None if lock.values is None else list(lock.values)
+        sent = lock.purpose.value, lock.table, lock.name, values
+        groups = sorted(table.groups[shard] for shard in shards)
+        return all(self._call(group, "lock_values", table, sent, wait) for group in groups)
+
+    # Writes
+
+    def can_evaluate(self, sql: str) -> bool:
+        if LOCKED in sql or NUMBERED in sql:
+            return False  # A group would take them for the coordinator's.
+        return called_macro(self._context, sql) is None and not calls_sequence(sql)
+
+    def execute(
+        self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
+    ) -> Sequence[Result]:
+        connections, text = self._context.connections, Composed(((sql, 0),))
+        is_narrowed = any(one.is_narrowed for one in self._targets)
+        if is_narrowed:
+            self._lock_targets()
+            places = {place for one in self._targets for place, _ in one.places}
+            shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
+        is_one = len(shards) == 1 and len(_copies(table, 0)) == 1
+        if not is_one:
+            text = with_values(connections.gateway, sql)
+        transactions = connections.transactions
+        is_all = (
+            is_one and len(self._targets) < 2 and not self._sessions.begun and transactions.keys.work is None
+        )
+        self._are_locked, results = True, []
+        for shard in sorted(shards, key=table.groups.__getitem__):
+            with (
+                at_position(None) if is_narrowed else in_statement(text),
+                work(CHANGE, table.placements[shard]) as done,
+            ):
+                for group in _copies(table, shard):
+                    if not (is_all and transactions.open().implicit):  # Otherwise the group commits at once.
+                        self._enter(group)
+                    result = self._run(
+                        group, _marked(text.sql) if is_narrowed else text.sql, parameters, returning=returning
+                    )
+                done.rows = result.rowcount
+            results.append(result)
+        return results
+
+    def write(self, write: Write, shard: int, query: str | None) -> Result:
+        self._lock_targets()
+        groups = _copies(write.table, shard)
+        for group in groups:
+            self._enter(group)
+        if query is not None:
+            rows = f"SELECT {leaving(write.columns)} FROM ({query})"
+            batches = duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS)
+            loads.send_ahead(self._sessions, groups, batches)
+        sql = self._sql(write, shard, has_rows=query is not None)
+        parameters, returning = parameters_in(sql, write.parameters), bool(write.returning)
+        with at_position(None):
+            results = [self._run(group, sql, parameters, returning=returning) for group in groups]
+        return results[0]
+
+    def prepare_load(self, table: Table) -> None:
+        self._lock_targets()
+        for group in self._loaded_groups(table):
+            self._enter(group)
+            self._sessions.open(group)  # Passing on the settings may need the gateway connection.
+
+    @contextmanager
+    def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
+        del chunk_bytes  # Rows are sent as they come.
+        if not write.is_serial and any(one.is_batch for one in self._targets):
+            self._lock_for_streams(write.table)
+
+        def load(shard: int, _: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
+            groups = _copies(write.table, shard)
+            for group in groups:
+                self._enter(group)
+            sql = written_out(self._context.gateway, self._sql(write, shard, has_rows=True))
+            with at_position(None):
+                count = loads.load(self._sessions, groups, sql, parameters_in(sql, write.parameters), batches)
+            for group in groups if count else ():
+                self._sessions.note_write(group)
+            return count
+
+        yield load
+
+    def placement(self, table: Table) -> str:
+        if not table.shard_key:
+            return placement_sql(table)
+        # Caching is safe, because a group ignores an outdated placement.
+        if self._placement is None or self._placement[0] is not table:
+            self._placement = table, str(self._call(self._loaded_groups(table)[0], "placement", table))
+        return self._placement[1]
+
+    def _loaded_groups(self, table: Table) -> Sequence[str]:
+        locked = [group for rows in self._targets for group, _ in _keys_by_group(rows)]
+        return [group for group in locked if group in table.groups] or table.groups
+
+    def _sql(self, write: Write, shard: int, *, has_rows: bool) -> str:
+        rows = f"(SELECT {arrived(write.columns, {})} FROM {quote_identifier(HANDED_IN)})"
+        sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
+        if write.table.shard_key and any(one.keys is not None for one in self._targets):
+            return _marked(sql)  # From this text the group could only lock the whole table.
+        return sql
+
+    def _run(self, group: str, sql: str, parameters: Parameters, *, returning: bool) -> Result:
+        """Run DML in a group. Its rows come back as those of a local shard would."""
+        sessions, connections = self._sessions, self._context.connections
+        wants, text = connections.wants_exact if returning else None, written_out(self._context.gateway, sql)
+        arrow = lossless if wants is lossless else wants and exactly
+        with closing(sessions.execute(group, text, parameters, arrow=arrow)) as result:
+            if wants is None or not result.comes_as_arrow:
+                rows = result.fetchall() if returning else []
+            elif wants is lossless:  # Its casts must come before Arrow, so the group has made them.
+                rows = Kept(result.fetch_arrow_table()).rows(has_mark=result.columns[-1].type == "UBIGINT")
+            else:
+                columns = [Column(f"c{at}", one.type) for at, one in enumerate(result.columns)]
+                table = result.fetch_arrow_table().rename_columns([one.name for one in columns])
+                casts = ", ".join(
+                    one.name if has_states([one]) else f"CAST({one.name} AS {one.type})" for one in columns
+                )
+                with arriving(connections.gateway, ROWS_NAME, table.schema, table.to_batches()):
+                    _, rows = run_returning(
+                        connections.gateway, f"SELECT {casts} FROM {ROWS_NAME}", None, wants
+                    )
+        count = len(rows) if returning else result.rowcount
+        if count:
+            sessions.note_write(group)
+        return Result(result.columns, result.tag, rows=rows, rowcount=count)
+
+    def with_rowid(self, table: Table, shard: int) -> str:
+        del shard
+        return f"{NUMBERED}({user_table(table)})"
+
+    # Reads
+
+    def numbered(self, table: Table, shards: Sequence[int]) -> str:
+        del shards  # The planner prunes the others by the same conditions.
+        group, row = group_and_rowid(len(table.placements))
+        columns = ", ".join(quote_identifier(one.name) for one in table.columns)
+        numbers = f"CAST({group} AS INTEGER) AS {SHARD}, {row} AS {ROW}, rowid"
+        return f"SELECT {numbers}, {columns} FROM {numbered_view(table)}"
+
+    @contextmanager
+    def reading(self, query: Composed, parameters: Parameters, names: str) -> Iterator[Composed]:
+        del names
+        self._lock_targets()
+        with at_position(None), remote_rows.fetched(self._context, query.sql, parameters) as rows:
+            yield Composed(((rows, None),))
+
+    def query(self, sql: str, parameters: Parameters) -> Result | None:
+        context = self._context
+        return (
+            remote_rows.run_within(context, sql, parameters) if remote_rows.is_remote(context, sql) else None
+        )
+
+    @contextmanager
+    def fetching(
+        self, statement: Statement, parameters: Parameters, target: Table | None
+    ) -> Iterator[tuple[Statement, Parameters]]:
+        if not remote_rows.needs_rows(self._context, statement, target):
+            yield statement, parameters
+            return
+        self._lock_targets()
+        with remote_rows.localized(self._context, statement, parameters, target) as text:
+            yield statement.in_words(text), parameters_in(text, parameters)
+
+    def turn(self, table: Table) -> int:
+        del table
+        return next(self._context.gateway.shared(RoundRobin).turns)
+
+    def written(self, table: Table) -> Sequence[int]:
+        return [
+            shard for shard in range(len(table.placements)) if table.groups[shard] in self._sessions.changed
+        ]
+
+    def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
+        written = self.written(table)
+        return {one: self._call(table.groups[one], "mark", table) if one in written else () for one in shards}
+
+    def scan(
+        self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
+    ) -> list[Row]:
+        del flushes
+        self._lock_targets()
+        return [
+            row
+            for shard, scan in scans.items()
+            for row in self._call(table.groups[shard], "scan", table, astuple(scan), parameters)
+        ]
+
+    def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
+        self._lock_targets()
+        self._enter(table.groups[shard])
+        request = [encoded("stream", table.key, astuple(scan))]
+        with closing(self._sessions.execute(table.groups[shard], REQUEST, request, arrow=exactly)) as result:
+            yield from result.batches() if result.columns else ()
+
+    def gather(
+        self, table: Table, scans: Scans, connection: duck.Connection, name: str, *, copies: bool
+    ) -> str:
+        del copies
+        make_like(connection, name, f"SELECT {next(iter(scans.values())).select} FROM {empty_table(table)}")
+        for shard, scan in scans.items():
+            for batch in self.stream(table, shard, scan):
+                with arriving(connection, ROWS_NAME, batch.schema, [batch]):
+                    duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
+        return name
+
+    def _call(self, group: str, call: str, table: Table, *arguments: object) -> Any:
+        """The answer of a group's local participant (`gateway/participants/requests.py`)."""
+        self._enter(group)
+        ((answer,),) = self._sessions.execute(
+            group, REQUEST, [encoded(call, table.key, *arguments)]
+        ).fetchall()
+        return decoded(answer)[0]
+
+    def _enter(self, group: str) -> None:
+        """Make what follows in a group a part of the transaction. CREATE TABLE AS has none, and needs none."""
+        transaction = self._context.connections.transactions.current
+        if transaction is not None:
+            enter(self._context, self._sessions, transaction, group)
+
+
+def attach(context: Context) -> None:
+    """Give a session its participant for distributed tables."""
+    if context.connections.remote is None:
+        context.connections.remote = RemoteParticipant(context)
+
+
+def _marked(sql: str) -> str:
+    """DML for which a group takes no locks."""
+    verb = significant(sql)[0]
+    return f"{verb.text}{LOCKED}{sql[verb.end :]}"
+
+
+def _copies(table: Table, shard: int) -> Sequence[str]:
+    """The groups that store a shard."""
+    return table.groups if table.is_reference else [table.groups[shard]]
+
+
+def _keys_by_group(rows: LockedRows) -> list[tuple[str, list[Key] | None]]:
+    """In the order of locking; None stands for all rows. New rows of a table without a shard key need no lock."""
+    table, found = rows.table, dict[str, "list[Key] | None"]()
+    for place in {place for place, _ in rows.places}:
+        keys = (
+            None if rows.keys is None else [key for at, key in rows.keys if at == place and table.shard_key]
+        )
+        found |= dict.fromkeys(_copies(table, table.placements.index(place)), keys)
+    return sorted(found.items())

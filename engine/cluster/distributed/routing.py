@@ -1,0 +1,152 @@
+"""Which node coordinates a statement on distributed tables.
+
+The client's own node does, so that queries and writes scale out. The metadata group's primary does for what only it
+has: DDL, local tables to write or lock, triggers, and sequences whose values cannot be fetched in advance.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...executor.dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
+from ...executor.used_tables import DML
+from ...gateway.columns import described_columns
+from ...parser.classify import StatementKind
+from ...parser.clauses import parse_create_table
+from ...parser.declared_types import as_duckdb
+from ...parser.explain import parse_explain
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_copy, parse_insert
+from ...parser.statement import Statement
+from ...parser.table_lists import restarts_identity
+from ...parser.target import name_of_target
+from ..forwarding.destination import DEFINITIONS
+from .connections.metadata_group import is_primary
+from .ddl.fence import fenced_tables
+from .ddl.group_ddl import affected_tables
+from .ddl.placement import groups_for
+from .footprint import Footprint, footprint_of
+from .names.named_tables import EXPLAINS, explained, find, named
+from .remote import attach
+from .transactions import transaction_control
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+_READS = EXPLAINS | {
+    StatementKind.QUERY,
+    StatementKind.CREATE_TABLE,
+    StatementKind.COPY_TO,
+    StatementKind.SETTING,
+}
+
+
+def is_for_groups(context: Context, statement: Statement) -> bool:
+    """Whether this node runs a statement, whichever is the primary. Raises errors.Error."""
+    if statement.kind is StatementKind.TRANSACTION:
+        return transaction_control.is_about_groups(context, statement)
+    if _is_at_primary(context) or not context.gateway.catalog.grouped:
+        return False
+    attach(context)
+    footprint = footprint_of(context, statement)
+    if footprint is None:
+        is_read = statement.kind in _READS and bool(named(context, statement))
+        return is_read and (is_primary(context) or not _draws(context, statement))
+    return bool(footprint.distributed) and (
+        can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
+    )
+
+
+def release_snapshot_for(context: Context, statement: Statement) -> None:
+    """End a HOLD SNAPSHOT everywhere before a write, whichever node runs that. Raises errors.Error."""
+    if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
+        transaction_control.transact(context, Statement("HOLD SNAPSHOT OFF"))
+
+
+def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:
+    """Whether this node has all that a write needs."""
+    if footprint.is_known or is_primary(context):
+        return True
+    if statement.kind is StatementKind.EXPLAIN_ROUTE or (
+        statement.kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze
+    ):
+        return True
+    return not (footprint.locks_local or footprint.has_steps or _uses_sequence(context, statement))
+
+
+def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool:
+    """Whether it inserts into a local table from a query that runs on this node, which has the client's files."""
+    if statement.kind is not StatementKind.INSERT or is_primary(context):
+        return False
+    if not footprint.locks_local or footprint.locks_remote or footprint.has_steps:
+        return False
+    parts = parse_insert(statement.text)
+    return parts is not None and not parts.is_values and not parts.resolves
+
+
+def _draws(context: Context, statement: Statement) -> bool:
+    """Whether a statement that only reads would draw from a sequence. The query of others runs by itself."""
+    has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
+    return not has_query and context.at_primary.destinations.draws(context, statement.text)
+
+
+def needs_handover(context: Context, statement: Statement) -> bool:
+    """Whether a statement that is not `is_for_groups` will use groups at the primary. Raises errors.Error."""
+    if is_primary(context) or context.client.node or _is_at_primary(context):
+        return False
+    if (footprint := footprint_of(context, statement)) is not None:
+        return bool(footprint.distributed)
+    is_read = statement.kind in DEFINITIONS | _READS and bool(named(context, statement))
+    return is_read or defines_over_groups(context, statement)
+
+
+def defines_over_groups(context: Context, statement: Statement) -> bool:
+    """Whether a statement is DDL that runs in groups. Raises errors.Error."""
+    if statement.kind is StatementKind.CREATE_TABLE:
+        made = parse_create_table(as_duckdb(number_parameters(statement.text))[0])
+        if not made.temporary and (find(context, made.name) is not None or groups_for(context, made)):
+            return True
+    elif statement.kind in DEFINITIONS and affected_tables(context, statement):
+        return True
+    return statement.kind in DEFINITIONS and bool(fenced_tables(context, statement))
+
+
+def _is_at_primary(context: Context) -> bool:
+    """Whether the session that another node has at the primary coordinates the open transaction; at either end."""
+    sessions, transaction = context.group_sessions, context.connections.transactions.explicit
+    if context.client.node and sessions is not None and transaction is not None:
+        return bool(sessions.begun) or sessions.adopted is transaction
+    return context.at_primary.has_groups
+
+
+def _uses_sequence(context: Context, statement: Statement) -> bool:
+    """Whether a write draws from a sequence or restarts one, other than by `executor/dml/drawn_values.py`."""
+    if statement.kind in EXPLAINS:
+        statement = explained(statement)
+    text, kind, draws = statement.text, statement.kind, context.at_primary.destinations.draws
+    if not context.gateway.catalog.sequences or kind is StatementKind.LOCK:
+        return False
+    if kind is StatementKind.TRUNCATE:
+        return restarts_identity(text)
+    table = context.gateway.find_placed(name_of_target(text) or ("",)) if kind in DML else None
+    if table is None:
+        return draws(context, text)
+    listed: tuple[str, ...] | None = () if kind is StatementKind.MERGE else None
+    if kind is StatementKind.COPY_FROM and (copied := parse_copy(text)) is not None:
+        listed = copied.columns
+    elif kind is StatementKind.INSERT and (parts := parse_insert(text)) is not None:
+        rows = drawing_keys(context, parts) if len(text) <= LONGEST_TEXT else None
+        if rows is None:
+            listed = () if parts.by_name else parts.columns
+        else:
+            rest = (
+                item
+                for row in rows.rows
+                for item in row
+                if isinstance(item, str) and item.upper() != "DEFAULT"
+            )
+            text = " ".join([*rest, parts.tail])
+    described = described_columns(context.gateway, table)
+    return draws(context, text) or bool(
+        left_to_sequences(described, () if "DEFAULT" in text.upper() else listed)
+    )

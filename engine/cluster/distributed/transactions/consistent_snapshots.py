@@ -1,0 +1,291 @@
+"""The snapshot with which a statement reads the groups and the metadata group (`connections/metadata_group.py`).
+
+- READ COMMITTED: each query sees one moment, that in which it begins. Once the transaction has changed a group, its
+  queries read where its changes are: there it holds a snapshot, which it takes while other sessions hold the commits.
+- REPEATABLE READ: all are seen as of the first statement.
+- SERIALIZABLE: each group locks what is read, and so keeps others from changing it before the transaction ends.
+Leaves to others: how groups are brought to show one moment (`transactions/distributed/consistent_snapshot.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from ....commands.transactions import CHECKPOINTING
+from ....errors import Error, Notice, SerializationError
+from ....executor.context import Context
+from ....executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
+from ....executor.remote.stale_plans import OutdatedPlanError
+from ....gateway.own_settings import REVOCABLE_READS
+from ....parser.consistency import Consistency
+from ....parser.isolation import Isolation
+from ....storage import interruption
+from ....transactions.distributed.consistent_snapshot import cut
+from ....transactions.distributed.steps import HOME, Ask, Hold
+from ....transactions.transaction import Transaction
+from ....types import quote_identifier
+from ..connections import replicas
+from ..connections.metadata_group import may_lag, transact_at_home
+from ..connections.step_requests import ask, carry_out
+
+_CHECKPOINT_STEP_S = 0.1
+_TIMEOUT_S = 10.0
+
+
+def reading(
+    context: Context,
+    sessions: GroupSessions,
+    groups: Collection[str],
+    look_at_home: Callable[[], object] | None = None,
+    *,
+    is_large: bool = False,
+    is_over_views: bool = False,
+) -> GroupSessions:
+    """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
+
+    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment. is_large:
+    whether other nodes than primaries may as well read (`connections/replicas.py`). is_over_views: as in `lend`.
+    """
+    looks = {} if look_at_home is None else {HOME: look_at_home}
+    if has_entered(context, sessions, groups):
+        if context.connections.transactions.open().isolation.sees_anew and not sessions.holds_snapshot:
+            _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
+        return sessions
+    lent = sessions.lend(is_over_views=is_over_views)
+    try:
+        if looks or len(groups) > 1:
+            _read_together(context, lent, groups, looks, is_large=is_large)
+        else:
+            _read_apart(context, lent, groups)
+    except BaseException:
+        sessions.give_back(lent)
+        raise
+    return lent
+
+
+def _read_together(
+    context: Context,
+    lent: GroupSessions,
+    groups: Collection[str],
+    looks: dict[str, Callable[[], object]],
+    *,
+    is_large: bool,
+) -> None:
+    """Have all see one moment. Raises errors.Error."""
+    wanted = [*looks, *groups]
+    for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
+        # It catches up before anybody holds commits, and once more while they do.
+        if replicas.catch_up(context, lent, group, node):
+            looks = looks | {group: partial(replicas.follow, context, lent, group, node)}
+    try:
+        _Cutting(lent, looks).run(lambda: wanted)
+    except Error as error:
+        if context.reads.consistency is not Consistency.WEAK or HOME in looks or not is_loss(error):
+            raise
+        lent.roll_back()
+        _read_apart(context, lent, groups)
+        context.notices.append(
+            Notice(
+                "could not take a consistent snapshot across replication groups: the result may include part "
+                "of a transaction",
+                detail=error.message,
+                severity="WARNING",
+            )
+        )
+
+
+def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
+    """Have each group show a moment of its own. Raises errors.Error."""
+    for group in groups:
+        if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
+            lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+
+
+def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """HOLD SNAPSHOT: have the queries that follow see all groups as of now. Raises errors.Error."""
+    if transaction.isolation is Isolation.REPEATABLE_READ:
+        sessions.roll_back()
+        settle_moment(context, transaction)
+    elif transaction.isolation.sees_anew:
+        looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+        for group in groups_of(context):
+            enter(context, sessions, transaction, group)
+            looks[group] = partial(_hold_snapshot, sessions, group)
+        _hold_still(sessions, looks)
+        sessions.snapshot_of = transaction
+
+
+@contextmanager
+def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
+    """Have all queries that a write runs inside the block see these groups as of now. Raises errors.Error."""
+    sessions, transaction = sessions_of(context), context.connections.transactions.current
+    if transaction is None or not transaction.isolation.sees_anew or sessions.holds_snapshot:
+        yield
+        return
+    for group in groups:
+        enter(context, sessions, transaction, group)
+    _hold_still(sessions, {group: partial(_hold_snapshot, sessions, group) for group in groups})
+    sessions.snapshot_of = transaction
+    try:
+        yield
+    finally:
+        sessions.snapshot_of = None
+
+
+def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    """Have a transaction that sees anew take its snapshots at one moment."""
+    if len(looks) < 2:
+        for look in looks.values():
+            look()
+        return
+    at_one_moment(sessions, looks)
+
+
+def at_one_moment(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    """Make each group's look while all of them show one moment, perhaps more than once. Raises errors.Error."""
+    holders = sessions.lend()
+    try:
+        _Cutting(holders, looks).run(lambda: looks)
+    finally:
+        sessions.give_back(holders)
+
+
+def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
+    sessions.still.add(group)
+    sessions.execute(group, "HOLD SNAPSHOT").close()
+
+
+class _Cutting:
+    """Finds one moment. holders: have commits wait, and see it. looks: by group, what has another session see it."""
+
+    def __init__(self, holders: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+        self._holders = holders
+        self._looks = looks
+        self._is_lost = False
+        self._began_s = time.monotonic()
+
+    def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
+        """Of what `groups` gives, which is returned. Failovers and checkpoints are waited for. Raises errors.Error."""
+        while True:
+            found = groups()
+            try:
+                for group in found:
+                    self._holders.open(group)  # Not while another group holds its commits.
+                carry_out(cut(sorted(found)), self._ask)
+            except Error as error:
+                if error.message == CHECKPOINTING:
+                    time.sleep(_CHECKPOINT_STEP_S)
+                    self._began_s = time.monotonic()  # Longer holds would not help, and would stall writers.
+                is_final = self._is_lost or isinstance(error, OutdatedPlanError) or not error.retryable
+                if is_final or time.monotonic() > self._began_s + _TIMEOUT_S:
+                    raise
+                interruption.check()
+            else:
+                self._holders.roll_back([HOME])
+                return found
+
+    def _ask(self, wanted: Ask) -> object:
+        answer = ask(self._holders, wanted, time.monotonic() - self._began_s)
+        if isinstance(wanted, Hold) and wanted.group in self._looks:
+            try:
+                self._looks[wanted.group]()
+            except Error:
+                self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
+                raise
+        return answer
+
+
+def settle_moment(context: Context, transaction: Transaction) -> None:
+    """Have a REPEATABLE READ transaction see all that can be reached as of now. Raises errors.Error.
+
+    It cannot tell what it will read, and nobody can be asked for the past.
+    """
+    sessions, wanted = sessions_of(context), groups_of(context)
+    if not (transaction.read_only and may_lag(context)):
+        wanted.append(HOME)
+    looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+    transaction.left_out = frozenset(wanted).difference(_begin_together(context, sessions, wanted, looks))
+
+
+def _begin_together(
+    context: Context, sessions: GroupSessions, wanted: Collection[str], looks: dict[str, Callable[[], object]]
+) -> Collection[str]:
+    """Begin the transaction on one snapshot in those of the groups that can be reached, which are returned."""
+    seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    for group in sessions.begun:
+        _repeat_savepoints(context, sessions, group)
+    return seen
+
+
+def _repeat_savepoints(context: Context, sessions: GroupSessions, group: str) -> None:
+    for name in context.connections.transactions.savepoints:
+        sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
+
+
+def _is_reachable(sessions: GroupSessions, group: str) -> bool:
+    try:
+        sessions.open(group)
+    except Error as error:
+        if error.sqlstate != "57P03":
+            raise
+        return False
+    return True
+
+
+def has_entered(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
+    """Enter these groups if what a query sees there depends on the session's transaction; whether it does.
+
+    Raises errors.Error.
+    """
+    transaction = context.connections.transactions.current
+    if transaction is None or (
+        transaction.isolation.sees_anew
+        and not (sessions.changed or sessions.reads_to_write or sessions.holds_snapshot)
+    ):
+        return False
+    for group in groups:
+        enter(context, sessions, transaction, group)
+        sessions.open(group)  # Now: passing on a variable needs the connection that will run the query.
+    return True
+
+
+def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
+    """Have the session's transaction be open in a group, too. Raises errors.Error."""
+    _tell_privileges(context, sessions, transaction)
+    if group in sessions.still and not sessions.holds_snapshot:
+        sessions.still.discard(group)
+        sessions.execute(group, "HOLD SNAPSHOT OFF").close()
+    if group in sessions.begun:
+        return
+    is_on_snapshot = transaction.isolation is Isolation.REPEATABLE_READ and not transaction.implicit
+    if not is_on_snapshot or group not in groups_of(context):  # DDL may give a group its first table.
+        sessions.begin(group, f"ISOLATION LEVEL {transaction.isolation.value.upper()}")
+        _repeat_savepoints(context, sessions, group)
+        return
+    if not sessions.begun and not transaction.left_out:
+        # Its moment was settled without groups: by HOLD COMMITS, or before this node knew of any.
+        _begin_together(context, sessions, groups_of(context), {})
+    if group not in sessions.begun:
+        sessions.open(group)  # It tells more if the group is still away.
+        raise left_out(group)
+
+
+def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """Groups know no users: tell them whether the statement takes locks for reading what its user may not write."""
+    locked = sessions.planned.tables if transaction.isolation is Isolation.SERIALIZABLE else []
+    may_write = partial(context.gateway.access.may_write, context.client)
+    is_reader = not may_write() or not all(may_write(one.table.key) for one in locked)
+    if is_reader or REVOCABLE_READS in sessions.own_settings:
+        sessions.own_settings[REVOCABLE_READS] = (f"SET {REVOCABLE_READS} = {is_reader}", None)
+
+
+def left_out(group: str) -> SerializationError:
+    """That a REPEATABLE READ transaction has no snapshot of a group, or of HOME."""
+    name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
+    return SerializationError(
+        f"{name} was unreachable when the transaction began",
+        hint="Retry the transaction.",
+    )

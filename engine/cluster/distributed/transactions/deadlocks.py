@@ -1,0 +1,144 @@
+"""Deadlocks that lead through several groups, or through the database that has the catalog: none sees the whole circle.
+
+Each group tells who waits there for whom. Whoever is behind a session there is told by the name that it gives itself
+(`label`), and only the node that has the youngest of a circle ends it.
+Leaves to others: deadlocks within a group, which it ends itself; calling this now and then (`proxy/node/groups`).
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import field
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from ....errors import Error, QueryCanceledError
+from ....executor.remote.group_sessions import groups_of, sessions_of
+from ....executor.remote.primary_session import label
+from ....gateway.participants.markers import HAS_WAITERS
+from ....lazy import dataclass
+from ....transactions.distributed.steps import HOME
+
+if TYPE_CHECKING:
+    from ....executor.context import Context
+    from ....gateway.gateway import Gateway
+
+_PATIENCE_S = 1.0
+"""Nobody looks for deadlocks on behalf of a statement that has run for less time."""
+_NEVER = datetime.min.replace(tzinfo=UTC)
+"""A session without a transaction is never the victim."""
+RECOVERY = "duckraft recovery"
+"""The application of the session that finishes interrupted DDL. It is never the victim either."""
+_LABEL = re.compile(r"\S+/s\d+(?!\S)")
+_WAITS = (
+    "SELECT one.transaction, session, application, begun_at, blocked_by"
+    " FROM duckraft.sessions LEFT JOIN duckraft.transactions AS one USING (session)"
+    " WHERE NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
+)
+
+
+@dataclass(slots=True)
+class Waiting:
+    """What a session waits for. since: when the first of its transactions began, if it has any. transactions: those
+    that wait, with those in their way."""
+
+    since: datetime | None = None
+    transactions: set[tuple[str, str]] = field(default_factory=set)
+    blockers: set[str] = field(default_factory=set)
+
+
+def end_deadlocks(context: Context) -> int:
+    """Have those sessions of this node give way that are the youngest of a circle; how many. Raises errors.Error."""
+    gateway, now = context.gateway, time.time()
+    here = None if gateway.cluster is None else gateway.cluster.node
+    in_transaction = {one.session for one in list(gateway.transactions.active.values())}  # DDL has one, too.
+    running = {
+        _who(gateway, here, member.name, member.client.application): member
+        for member in gateway.sessions.members()
+        if member.is_running and member.name in in_transaction and now - member.since > _PATIENCE_S
+    }
+    if not running or not any(_has_waiters(context, group) for group in groups_of(context)):
+        return 0
+    waits = _waits(context)
+    found = {victim for who in running if who in waits and (victim := _victim(waits, who)) in running}
+    if not found:
+        return 0
+    again = _waits(
+        context
+    )  # The groups were not asked at the same time: what has changed since is no circle.
+    count = 0
+    for who in found:
+        if who in again and again[who] == waits[who] and _victim(again, who) == who:
+            running[who].give_up(
+                QueryCanceledError(
+                    "deadlock detected across replication groups",
+                    sqlstate="40P01",
+                    hint="Retry the transaction.",
+                    retryable=True,
+                )
+            )
+            count += 1
+    return count
+
+
+def _has_waiters(context: Context, group: str) -> bool:
+    """Far cheaper than `_waits`, which every long statement would otherwise cost each group once a second."""
+    with suppress(Error):
+        return bool(sessions_of(context).execute(group, HAS_WAITERS).fetchall()[0][0])
+    return False
+
+
+def _waits(context: Context) -> dict[str, Waiting]:
+    """By session of any node, what it waits for in any group. One that cannot be reached has no part in it."""
+    found: dict[str, Waiting] = {}
+    for group in (HOME, *groups_of(context)):
+        with suppress(Error):
+            rows = sessions_of(context).execute(group, _WAITS).fetchall()
+            primary = _primary(context.gateway)
+            who = {  # An advisory lock is owned by a session, all others by a transaction.
+                str(owner): _who(context.gateway, primary, session, application or "")
+                if group == HOME
+                else str(application).split(" ", 1)[0]
+                for transaction, session, application, *_ in rows
+                for owner in (session, transaction or session)
+            }
+            for transaction, session, application, begun_at, blockers in rows:
+                one = found.setdefault(who[session], Waiting())
+                if transaction is not None and not str(application).endswith(RECOVERY):
+                    one.since = min(one.since or begun_at, begun_at)
+                for blocker in blockers or ():
+                    if blocker in who:
+                        one.transactions.add((transaction or session, blocker))
+                        one.blockers.add(who[blocker])
+    return found
+
+
+def _primary(gateway: Gateway) -> str | None:
+    nodes = () if gateway.cluster is None else gateway.cluster.nodes()
+    return next((one.name for one in nodes if one.is_primary), None)
+
+
+def _who(gateway: Gateway, node: str | None, session: str, application: str) -> str:
+    """The label of a session of this database on a node; that of another node's if it works for that one."""
+    given = None if gateway.cluster is None else _LABEL.match(application)
+    return label(node, session) if given is None else given[0]
+
+
+def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:
+    """The youngest of a shortest circle that leads back to a session; None if there is none."""
+    came_from: dict[str, str] = {}
+    reached = [start]
+    for who in reached:
+        for blocker in sorted(waits[who].blockers):
+            if blocker == start:
+                circle = [who]
+                while circle[-1] != start:
+                    circle.append(came_from[circle[-1]])
+                return max(circle, key=lambda one: (waits[one].since or _NEVER, one))
+            if blocker not in came_from:
+                came_from[blocker] = who
+                reached.append(blocker)
+    return None

@@ -1,0 +1,219 @@
+"""Queries that read local tables together with distributed ones.
+
+Those are read on the session's connection to the gateway, by its views. What the transaction has written is put in the
+place of what these read: by its writers, or, where it runs at the primary, by copies of the tables from there.
+Promises: both kinds are seen as of one moment, with what the transaction has changed, and locked as its level says.
+Leaves to others: finding that moment (`consistent_snapshots.py`), the query itself (`queries/query_execution.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....errors import Error
+from ....executor.queries.own_rows import changing_own
+from ....executor.used_tables import lock_queried
+from ....gateway.connections.carrying import make_like
+from ....gateway.connections.reach import reached
+from ....gateway.connections.transport import arrived, leaving
+from ....gateway.results.query_start import exactly
+from ....gateway.results.row_source import BATCH_ROWS
+from ....gateway.shards.binding import rows_name, view_name
+from ....gateway.shards.names import shard_table, user_table
+from ....gateway.shards.stub_tables import numbered_name, with_rowid
+from ....parser.isolation import Isolation
+from ....planner.row_numbers import numbered_rows
+from ....storage import duck
+from ....storage.arriving import arriving
+from ....transactions.distributed.steps import HOME
+from ....types import quote_identifier
+from ...forwarding.forwarding import begin_at_primary, wait_for_rows
+from ..connections.metadata_group import (
+    is_bound_at_primary,
+    is_primary,
+    may_lag,
+    open_beside,
+    transact_at_home,
+)
+from . import consistent_snapshots
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....executor.context import Context
+    from ....executor.remote.group_sessions import GroupSessions
+    from ....gateway.results.result import Result
+    from ....gateway.services.cluster import PrimarySession
+    from ....transactions.transaction import Transaction
+
+    _Start = Callable[[GroupSessions, Mapping[str, str]], Result]
+
+_FETCHED = "duckraft fetched"
+_OWN_TEXTS = (
+    "SELECT sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal UNION ALL"
+    " SELECT macro_definition FROM system.main.duckdb_functions() WHERE $1 AND database_name = 'temp'"
+)
+
+
+def tables_at_home(context: Context, sql: str) -> list[Table]:
+    """The tables of this database that a text may read, also by way of the session's views and macros."""
+    catalog = context.gateway.catalog
+    if catalog.tables and (context.temporaries or context.has_own_macros):
+        own = duck.rows(context.connections.gateway, _OWN_TEXTS, [context.has_own_macros])
+        sql = "\n".join([sql, *(str(text) for (text,) in own)])
+    return reached(sql, catalog, catalog.ready_tables())
+
+
+def read_beside(
+    context: Context,
+    sessions: GroupSessions,
+    groups: Collection[str],
+    sql: str,
+    start: _Start,
+    *,
+    is_over_views: bool,
+) -> Result:
+    """Start a query that reads these groups, and something of this node. Raises errors.Error.
+
+    start: starts it on what `moments.reading` gives, with substitutes for subqueries in its text. It gives the
+    sessions back, and ends the gateway's snapshot. is_over_views: as in `GroupSessions.lend`.
+    """
+    transactions, tables = context.connections.transactions, tables_at_home(context, sql)
+    transaction = transactions.explicit
+    sees_anew = transaction is None or (transaction.isolation.sees_anew and not sessions.holds_snapshot)
+    # Each node numbers rows in its own way, and a write by rowid goes by the primary's numbers.
+    needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
+    if transaction is not None and tables:
+        _enter(context, transaction, tables, sql)
+    reading = partial(consistent_snapshots.reading, context, sessions, groups, is_over_views=is_over_views)
+    fetches = needs_primary or is_bound_at_primary(context)
+    if tables and (fetches or (transaction is not None and transactions.writers())):
+        with _own_snapshot(context, fetches, sees_anew) as (primary, hold):
+            read_by = reading(hold)
+            return _read_own(context, sessions, read_by, primary, sql, start)
+    look = partial(_look, context)
+    try:
+        if tables and sees_anew and not may_lag(context):
+            wait_for_rows(context)  # For the most part before anybody holds commits.
+            return start(reading(look), {})
+        look()
+        return start(reading(), {})
+    except BaseException:
+        context.connections.snapshots.end_reading()
+        raise
+
+
+def _look(context: Context) -> None:
+    """Have the connection to the gateway see what is committed now."""
+    wait_for_rows(context)
+    context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
+
+
+def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
+    """Have the session's transaction be ready to read these tables. Raises errors.Error."""
+    transactions, cluster = context.connections.transactions, context.gateway.cluster
+    if HOME in (transaction.left_out or ()):
+        raise consistent_snapshots.left_out(HOME)
+    is_serializable = transaction.isolation is Isolation.SERIALIZABLE
+    if cluster is None or (cluster.is_primary and context.at_primary.is_idle):
+        transactions.snapshots.catch_up()
+        transactions.write_sets.spill()
+        lock_queried(context, sql)
+        if is_serializable:
+            transactions.lock_read((table, shard) for table in tables for shard in table.homes)
+    elif is_serializable:
+        begin_at_primary(context, cluster, transaction)  # It locks what is fetched from there.
+
+
+def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
+    """The subqueries by which a text reads `rowid` from this node's committed shards, each with its table."""
+    if "rowid" not in sql:
+        return {}
+    scans = {numbered_rows(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
+    return {scan: table for scan, table in scans.items() if scan in sql}
+
+
+@contextmanager
+def _own_snapshot(
+    context: Context, fetches: bool, sees_anew: bool
+) -> Iterator[tuple[PrimarySession | None, Callable[[], object] | None]]:
+    """The session from which local tables are fetched, if any, and what takes their snapshot, if one is due.
+
+    If the block fails, so does the transaction, whose snapshot goes with that or with ROLLBACK TO.
+    """
+    if fetches and context.at_primary.transaction is None:
+        if not sees_anew:  # A read-only transaction has its snapshot on this replica alone.
+            context.connections.transactions.open().check_may_write("a query that reads rowid")
+        with closing(open_beside(context, context.at_primary.failover_timeout_s)) as own:
+            own.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").close()
+            yield own, lambda: own.execute("HOLD SNAPSHOT").close()
+        return
+    cluster = context.gateway.cluster
+    primary = context.at_primary.open(context, cluster) if fetches and cluster is not None else None
+    yield primary, partial(transact_at_home, context, "HOLD SNAPSHOT") if sees_anew else None
+    if sees_anew:
+        transact_at_home(context, "HOLD SNAPSHOT OFF")
+
+
+def _read_own(
+    context: Context,
+    sessions: GroupSessions,
+    read_by: GroupSessions,
+    primary: PrimarySession | None,
+    sql: str,
+    start: _Start,
+) -> Result:
+    """Run a query to its end over temporary copies: of the primary's tables, or of the shards that were written."""
+    transactions, tables = context.connections.transactions, tables_at_home(context, sql)
+    scans = _rowid_scans(tables, sql).items()
+    with ExitStack() as copies:
+        try:
+            if primary is None:
+                copies.enter_context(changing_own(context))
+                transactions.show_own(sql)
+                substitutes = {scan: numbered_rows(one, transactions.numbered) for scan, one in scans}
+            else:
+                fetch = partial(_fetch, context.connections.gateway, primary, copies)
+                for table in tables:
+                    fetch(table, rows_name(table), view_name(table))
+                substitutes = {scan: fetch(with_rowid(one), numbered_name(one), scan) for scan, one in scans}
+        except BaseException:
+            if read_by is not sessions:
+                sessions.give_back(read_by)
+            raise
+        result = start(read_by, substitutes)
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+    result.check()
+    return result
+
+
+def _fetch(
+    connection: duck.Connection,
+    primary: PrimarySession,
+    copies: ExitStack,
+    table: Table,
+    name: str,
+    like: str,
+) -> str:
+    """A temporary copy of a table at the primary, until `copies` closes. like: a relation with its columns."""
+    copy = f"temp.{quote_identifier(name)}"
+    columns = ", ".join(quote_identifier(column.name) for column in table.columns)
+    make_like(connection, copy, f"SELECT {columns} FROM {like}")
+    copies.callback(_drop, connection, copy)
+    result = primary.execute(f"SELECT {leaving(table.columns)} FROM {user_table(table)}", arrow=exactly)
+    with (
+        closing(result),
+        result.fetch_record_batch() as rows,
+        arriving(connection, _FETCHED, rows.schema, rows),
+    ):
+        source = f"SELECT {arrived(table.columns, {})} FROM {quote_identifier(_FETCHED)}"
+        duck.execute(connection, f"INSERT INTO {copy} {source}")
+    return copy
+
+
+def _drop(connection: duck.Connection, copy: str) -> None:
+    with suppress(Error):  # Where the query has failed, the end of its snapshot takes it away.
+        duck.clean_up(connection, f"DROP TABLE IF EXISTS {copy}")

@@ -1,0 +1,160 @@
+"""Transaction control for a transaction that is open in groups, including its first statement and its failure.
+
+Promises: savepoints are the same everywhere. A transaction that can only be rolled back keeps no locks anywhere.
+Leaves to others: the commit (`two_phase_commit.py`), what these statements do at home
+(`connections/metadata_group.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....commands.transactions import may_end, snapshot_under_locks
+from ....errors import Error, ProgrammingError
+from ....executor.remote.group_sessions import sessions_of
+from ....gateway.results.result import Result
+from ....parser.isolation import Isolation
+from ....parser.statement import Statement
+from ....parser.transaction import (
+    Commit,
+    EndPrepared,
+    HoldSnapshot,
+    Prepare,
+    Release,
+    Rollback,
+    RollbackTo,
+    Savepoint,
+    parse_transaction,
+)
+from ....storage import interruption
+from ....transactions.distributed.names import PREFIX, others_of, public_name
+from ....transactions.distributed.steps import HOME
+from ....transactions.transaction import State
+from ..connections.metadata_group import transact_at_home
+from .consistent_snapshots import hold_snapshot, left_out, settle_moment
+from .local_tables import tables_at_home
+from .two_phase_commit import commit_groups, end_prepared_groups, prepare_groups
+
+if TYPE_CHECKING:
+    from ....executor.context import Context
+    from ....executor.remote.group_sessions import GroupSessions
+    from ....transactions.transaction import Transaction
+
+
+def is_about_groups(context: Context, statement: Statement) -> bool:
+    """Whether a statement about transactions is one for `transact`."""
+    sessions = context.group_sessions
+    if sessions is not None and sessions.begun:
+        return True
+    if sessions is not None and context.connections.transactions.keys.state().waiting:
+        return True  # A deferred check may still begin the transaction in a group.
+    if _prepared_name(context, statement) is not None:
+        return True
+    if not context.gateway.catalog.grouped or context.client.node:
+        return False
+    return isinstance(parse_transaction(statement.text), Prepare | HoldSnapshot)
+
+
+def _prepared_name(context: Context, statement: Statement) -> str | None:
+    """The internal name of the distributed transaction that a statement ends, if any. Only the primary knows it."""
+    names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
+    command = parse_transaction(statement.text) if names else None
+    return names.get(command.name) if isinstance(command, EndPrepared) else None
+
+
+def transact(context: Context, statement: Statement) -> Result:
+    """Run a statement about the session's transaction, wherever that is. Raises errors.Error."""
+    sessions, transaction = sessions_of(context), context.connections.transactions.explicit
+    is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
+    match parse_transaction(statement.text):
+        case Commit(chain) if transaction is not None and is_active:
+            _end(context, sessions, transaction, partial(commit_groups, context, sessions, transaction))
+            if chain:
+                context.connections.transactions.begin(
+                    transaction.isolation, read_only=transaction.read_only, waits=False
+                )
+            return Result((), "COMMIT")
+        case Prepare(name) if transaction is not None and is_active:
+            _check_name(name)
+            _end(
+                context, sessions, transaction, partial(prepare_groups, context, sessions, transaction, name)
+            )
+            return Result((), "PREPARE TRANSACTION")
+        case EndPrepared(_, commits) if transaction is None and (known := _prepared_name(context, statement)):
+            context.gateway.transactions.prepared.check_owner(known, partial(may_end, context))
+            end_prepared_groups(context, sessions, known, commits=commits)
+            return Result((), f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED")
+        case Commit() | Rollback() | Prepare():
+            sessions.roll_back()
+        case Savepoint() | Release() | RollbackTo() as command if transaction is not None:
+            if isinstance(command, RollbackTo):
+                sessions.snapshot_of = None
+            return _savepoint(context, sessions, transaction, statement.text)
+        case HoldSnapshot(is_on) if transaction is not None and not context.at_primary.has_groups:
+            if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
+                raise snapshot_under_locks()
+            sessions.snapshot_of = None
+            result = transact_at_home(context, statement.text)
+            if is_on:
+                hold_snapshot(context, sessions, transaction)
+            return result
+    return transact_at_home(context, statement.text)
+
+
+def _savepoint(context: Context, sessions: GroupSessions, transaction: Transaction, sql: str) -> Result:
+    """Run a statement about savepoints everywhere. A group that has come later has got all that there were."""
+    snapshot, result = transaction.snapshot, transact_at_home(context, sql)
+    if transaction.snapshot != snapshot:
+        context.at_primary.has_only_read = False  # Only the primary knows which tables differ in the new one.
+    for group in sorted(sessions.begun):
+        sessions.execute(group, sql).close()
+    return result
+
+
+def _end(
+    context: Context, sessions: GroupSessions, transaction: Transaction, end: Callable[[], None]
+) -> None:
+    own = context.connections.transactions
+    try:
+        own.keys.finish()
+        end()
+    except BaseException:
+        sessions.roll_back()  # Else the next statement would go on where this one was stopped.
+        context.at_primary.roll_back(context)
+        with suppress(Error):
+            own.roll_back()
+        transaction.committed = False  # It may have been prepared.
+        raise
+    # What is left of it has only read, and nothing that becomes of that changes the outcome.
+    with interruption.undisturbed():
+        context.at_primary.roll_back(context)
+        with suppress(Error):
+            own.commit()
+
+
+def _check_name(name: str) -> None:
+    if name.startswith(PREFIX):
+        raise ProgrammingError(
+            f'transaction identifier "{name}" is reserved',
+            sqlstate="42939",
+            hint=f'Identifiers that begin with "{PREFIX}" are reserved for distributed commits.',
+        )
+
+
+def before_statement(context: Context, transaction: Transaction, statement: Statement) -> None:
+    """A statement of a REPEATABLE READ transaction is about to run, wherever. Raises errors.Error."""
+    if transaction.left_out is None:
+        settle_moment(context, transaction)
+    if HOME in (transaction.left_out or ()) and tables_at_home(context, statement.text):
+        raise left_out(HOME)
+
+
+def after_failure(context: Context) -> None:
+    """A statement has failed, wherever. Never raises."""
+    sessions, transaction = context.group_sessions, context.connections.transactions.explicit
+    if sessions is not None and transaction is not None and not transaction.is_open:
+        sessions.roll_back()
+        context.at_primary.roll_back(context)

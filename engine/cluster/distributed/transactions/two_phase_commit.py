@@ -1,0 +1,155 @@
+"""The commit of a transaction that is open in several groups, and the resolution of abandoned ones.
+
+Promises: all groups commit or none, and with them the session's own database (`connections/metadata_group.py`).
+Leaves to others: the rules (`transactions/distributed/two_phase_commit.py`), what they ask
+(`connections/step_requests.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....errors import Notice, OperationalError, ProgrammingError
+from ....executor.dml.pinned_keys import MOST_KEYS
+from ....parser.isolation import Isolation
+from ....storage import interruption
+from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name
+from ....transactions.distributed.steps import HOME, Ask, Commit, Prepare
+from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
+from ....types import quote_string
+from ..connections.metadata_group import is_primary, takes_part, transact_at_home
+from ..connections.step_requests import ask, carry_out, with_lock_timeout
+
+if TYPE_CHECKING:
+    from ....executor.context import Context
+    from ....executor.remote.group_sessions import GroupSessions
+    from ....transactions.transaction import Transaction
+
+
+def commit_groups(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """Commit what is open in the groups, and the session's own transaction if that takes part.
+
+    Raises errors.Error; it is over in the groups in any case.
+    """
+    _before_end(context, sessions, transaction)
+    changed = sessions.changed | ({HOME} if takes_part(context) else set())
+    steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
+    _warn_of(context, carry_out(steps, partial(_ask, context, sessions)))
+
+
+def prepare_groups(context: Context, sessions: GroupSessions, transaction: Transaction, name: str) -> None:
+    """As `commit_groups`, for PREPARE TRANSACTION. The metadata group always takes part: it keeps name and owner."""
+    _before_end(context, sessions, transaction)
+    if sessions.begun:
+        carry_out(prepare(transaction.id, [HOME, *sessions.begun], name), partial(_ask, context, sessions))
+    else:
+        _ask(context, sessions, Prepare(HOME, name))
+
+
+def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
+    """COMMIT PREPARED or ROLLBACK PREPARED, by the internal name. Raises errors.Error."""
+    interruption.decide()
+    is_committed, left = carry_out(end_prepared(name, commits=commits), partial(ask, sessions))
+    if is_committed != commits:
+        raise ProgrammingError(
+            f'prepared transaction with identifier "{public_name(name)}" does not exist',
+            sqlstate="42704",
+            hint=f"It has already been {'committed' if is_committed else 'rolled back'}.",
+        )
+    if commits:
+        _warn_of(context, left)
+
+
+def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    if sessions.changed and is_primary(context):
+        context.gateway.sequences.settle()  # Before the values are out.
+    if transaction.isolation is not Isolation.SERIALIZABLE:
+        sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
+    if sessions.changed or takes_part(context):
+        interruption.decide()  # A cancel from here on would report a committed transaction as failed.
+
+
+def _warn_of(context: Context, left: Sequence[str]) -> None:
+    if left:
+        names = ", ".join(group or "the metadata group" for group in left)
+        context.notices.append(
+            Notice(
+                f"the transaction is committed, but is not yet visible in {names}",
+                detail="These groups are unreachable. They apply the commit when they are reachable again.",
+                severity="WARNING",
+            )
+        )
+
+
+def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> object:
+    """As `ask`, but what is open at home is the session's own transaction."""
+    if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
+        return ask(sessions, wanted)
+    sql = f"PREPARE TRANSACTION {quote_string(wanted.name)}" if isinstance(wanted, Prepare) else "COMMIT"
+    if transact_at_home(context, sql).tag == "ROLLBACK":
+        raise OperationalError(
+            "transaction failed and was rolled back",
+            sqlstate="40000",
+            hint="Retry the transaction.",
+        )
+    return None
+
+
+def settle_group(
+    sessions: GroupSessions, group: str, older_than_s: float = 10.0, orphans: Collection[str] = ()
+) -> int:
+    """End what stayed prepared in a group, or at HOME; how many there were. Raises errors.Error.
+
+    older_than_s: since it was prepared. Whoever still coordinates such a one is told by an error, and nothing of it is
+    committed. orphans: to be ended whatever their age, since the session that prepared them is gone.
+    """
+    count, parts = 0, {name for name in orphans if name.startswith(PREFIX)}
+    for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
+        awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
+        if not awaits_user:
+            carry_out(settle(group, name), partial(ask, sessions))
+            count += 1
+    return count
+
+
+def forget_decisions(
+    sessions: GroupSessions, groups: Sequence[str], known: Mapping[str, Collection[str]]
+) -> Mapping[str, Collection[str]]:
+    """Have groups forget decisions that nobody can ask for any more; those that are left, by group.
+
+    known: what the last call gave, longer ago than a query takes to find its moment
+    (`transactions/distributed/consistent_snapshot.py`). The times at which they were decided would not do: clocks of
+    nodes differ, and jump. Raises errors.Error.
+    """
+    query = "SELECT id FROM group_decisions"
+    left = {group: {str(row[0]) for row in sessions.execute(group, query).fetchall()} for group in groups}
+    old = {group: left[group].intersection(known.get(group, ())) for group in groups}
+    if not any(old.values()):
+        return left
+    prepared = {
+        name for group in (HOME, *groups) for name in _prepared(sessions, group)
+    }  # Behind the decisions.
+    with with_lock_timeout(sessions) as free:
+        for group, names in old.items():
+            over = sorted(names - prepared)
+            for start in range(0, len(over), MOST_KEYS):  # More would lock the table.
+                listed = ", ".join(map(quote_string, over[start : start + MOST_KEYS]))
+                free.execute(group, f"DELETE FROM group_decisions WHERE id IN ({listed})").close()
+            left[group].difference_update(over)
+    return left
+
+
+def _prepared(sessions: GroupSessions, group: str, older_than_s: float = 0.0) -> list[str]:
+    """The names by which transactions over groups are prepared in this one."""
+    # Without an age no clock has a say: one that has gone back would hide some.
+    age = (
+        f" AND begun_at <= now() - INTERVAL {round(older_than_s * 1000)} MILLISECOND" if older_than_s else ""
+    )
+    query = (
+        f"SELECT session FROM duckraft.transactions WHERE state = 'prepared' AND session LIKE 'prepared {PREFIX}%'"
+        f"{age} ORDER BY session ASC"
+    )
+    # `prepared <name>`
+    return [str(session).partition(" ")[2] for (session,) in sessions.execute(group, query).fetchall()]

@@ -1,0 +1,43 @@
+"""The collations of rows that travel between nodes. Arrow does not carry them, so the receiver's SQL restores them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from ...commands.ddl.shape import shape_of
+from ...gateway.connections.reach import sayer
+from ...gateway.own_settings import reading_own
+from ...parser.clauses import parse_create_table
+from ...types import Parameters, quote_identifier
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+
+def collations_of(context: Context, query: str, parameters: Parameters) -> dict[str, str]:
+    """The collations of a query's columns, by name. The query is not run. Raises errors.Error."""
+    if not _may_have_any(context, query):
+        return {}
+    made = parse_create_table(f"CREATE TABLE result AS {reading_own(query)}")
+    return dict(shape_of(context.connections, made, parameters).collations)
+
+
+def _may_have_any(context: Context, query: str) -> bool:
+    catalog = context.gateway.catalog
+    says = sayer(query, catalog)
+    return (
+        says("collate")
+        or context.gateway.has_foreign_functions  # An attached database.
+        or any(map(says, context.temporaries))
+        or any(says(table.name) and context.collations.has(table) for table in catalog.listed_tables())
+    )
+
+
+def with_collations(query: str, collations: Mapping[str, str]) -> str:
+    """A query whose columns have these collations."""
+    replaced = ", ".join(
+        f"{quote_identifier(name)} COLLATE {collation} AS {quote_identifier(name)}"
+        for name, collation in collations.items()
+    )
+    return f"SELECT * REPLACE ({replaced}) FROM ({query})" if replaced else query

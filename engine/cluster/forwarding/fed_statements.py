@@ -1,0 +1,134 @@
+"""Statements that are fed by a query, taken apart: each part can run on the node that has what it reads.
+
+`INSERT … SELECT`, `CREATE TABLE … AS` and `COPY … FROM` a file are a query and a rest that takes its rows; the rest
+reads them as the table `storage.rows.HANDED_IN`. So a file is read where its user is connected, whoever is the primary.
+Leaves to others: running the parts (`forwarding.py`), bringing rows to the primary (`carried_rows.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from ...access.roles import RELATION
+from ...commands.ddl.declared_types import copied_columns, origin_comment
+from ...errors import ProgrammingError
+from ...executor.privileges.uses import Name, uses_of_query
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.clauses import parse_create_table
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_insert
+from ...parser.parameters import parameters_in
+from ...parser.statement import Statement
+from ...storage.rows import HANDED_IN
+from ...types import Parameters, quote_identifier
+from .carried_collations import collations_of, with_collations
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+ALL_ROWS = f"SELECT * FROM {quote_identifier(HANDED_IN)}"
+"""What the rest of a statement reads."""
+_OF_THIS_NODE = re.compile(r"read_|parquet_|glob$|sniff_|duckdb_|pragma_")
+"""How the names of table functions begin that tell of files, or of this node."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fed:
+    """A statement in two parts, each with its parameters. rest: reads the rows of the query as HANDED_IN."""
+
+    query: str
+    query_parameters: Parameters
+    rest: str
+    rest_parameters: Parameters
+
+
+def take_apart(context: Context, statement: Statement, parameters: Parameters) -> Fed | None:
+    """The parts of a statement that takes the rows of a query; None for every other. Raises errors.Error."""
+    text = number_parameters(statement.text)
+    match statement.kind:
+        case StatementKind.INSERT:
+            found = _insert(text)
+        case StatementKind.CREATE_TABLE:
+            found = _create_table(text)
+        case StatementKind.COPY_FROM:
+            from ...executor.dml.copy_from import as_insert
+
+            found = as_insert(context.gateway, context.connections, text, parameters, ALL_ROWS)
+        case _:
+            return None
+    if found is None:
+        return None
+    query, rest = found
+    return Fed(query, parameters_in(query, parameters), rest, parameters_in(rest, parameters))
+
+
+def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
+    """The rest of a statement, where a new table gets its collations and declared types. Raises errors.Error."""
+    if statement.kind is not StatementKind.CREATE_TABLE:
+        return fed.rest
+    collations = collations_of(context, fed.query, fed.query_parameters)
+    rows = with_collations(ALL_ROWS, collations)
+    if any(column.declared for column in copied_columns(context.gateway, fed.query)):
+        rows = f"SELECT {origin_comment(fed.query)} * FROM ({rows})"
+    return fed.rest.replace(ALL_ROWS, rows)
+
+
+def reads_only_here(context: Context, query: str) -> bool:
+    """Whether a query reads something that no other node has, and nothing of what all nodes share."""
+    if context.at_primary.destinations.draws(context, query):
+        return False
+    try:
+        uses = uses_of_query(context.connections.gateway, query)
+    except ProgrammingError:
+        return False  # Whoever runs it says what is wrong.
+    if any(context.at_primary.destinations.is_defined(context, call.name[-1]) for call in uses.calls):
+        return False
+    if any(_is_shared(context, name) for name in uses.reads):
+        return False
+    reads_files = any(call.is_table and _OF_THIS_NODE.match(call.name[-1].lower()) for call in uses.calls)
+    return reads_files or bool(uses.reads)
+
+
+def reads_only_shared(context: Context, query: str) -> bool:
+    """Whether the primary can answer a query as well as this node: it has all that is read, or can be brought it."""
+    if context.has_own_macros or context.gateway.has_foreign_functions:
+        return False
+    try:
+        uses = uses_of_query(context.connections.gateway, query)
+    except ProgrammingError:
+        return False
+    if any(call.is_table and _OF_THIS_NODE.match(call.name[-1].lower()) for call in uses.calls):
+        return False
+    return all(
+        _is_shared(context, name) or (len(name) == 1 and name[0].lower() in context.temporaries)
+        for name in uses.reads
+    )
+
+
+def _is_shared(context: Context, name: Name) -> bool:
+    gateway = context.gateway
+    if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
+        return False
+    schema, last = gateway.schema_and_name(name)
+    return (RELATION, schema.lower(), last.lower()) in gateway.catalog.objects()
+
+
+def _insert(text: str) -> tuple[str, str] | None:
+    parts = parse_insert(text)
+    if parts is None or parts.is_values:
+        return None
+    name = ".".join(map(quote_identifier, parts.name))
+    alias = "" if parts.alias is None else f" AS {quote_identifier(parts.alias)}"
+    columns = "" if parts.columns is None else f" ({', '.join(map(quote_identifier, parts.columns))})"
+    by_name = " BY NAME" if parts.by_name else ""
+    return parts.query, f"{parts.verb} {name}{alias}{by_name}{columns} {ALL_ROWS} {parts.tail}"
+
+
+def _create_table(text: str) -> tuple[str, str] | None:
+    parts = parse_create_table(text)
+    if parts.query is None or not parts.with_data:
+        return None
+    end = parts.query_start + len(parts.query)
+    return parts.query, f"{text[: parts.query_start]}{ALL_ROWS}{text[end:]}"

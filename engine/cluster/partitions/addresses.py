@@ -1,0 +1,73 @@
+"""Where the client of a session can reach the line protocol of each node, as far as that can be told."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from ...errors import Error
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+_ASK_S = 1.0
+
+
+def addresses(context: Context) -> dict[str, str]:
+    """`HOST:PORT` by the name of a node. None for those that listen only where this client is not."""
+    cluster, server = context.gateway.cluster, context.gateway.server
+    if cluster is None or server is None:
+        return {}
+    listeners = {
+        node: [(row[0], row[1]) for row in rows]
+        for node, rows in cluster.rows_elsewhere("stats", _ASK_S).items()
+        if not isinstance(rows, Error)
+    }
+    listeners[cluster.node] = [(one.protocol, one.address) for one in server.listeners()]
+    hosts = {node.name: _host(node.address) for node in cluster.nodes()}
+    is_local = _is_loopback(_host(context.client.address))
+    found = {}
+    for node in listeners.keys() & hosts.keys():
+        is_beside = is_local and hosts[node] == hosts.get(cluster.node)
+        lines = (address for protocol, address in listeners[node] if protocol == "lines")
+        if address := reachable(lines, hosts[node], is_beside=is_beside):
+            found[node] = address
+    return found
+
+
+def reachable(listened: Iterable[str], host: str, *, is_beside: bool) -> str | None:
+    """The first address at which a client gets to a node.
+
+    host: by which other nodes know it. is_beside: the client is on the same machine; to any other, a loopback address
+    would mean some server of its own.
+    """
+    for address in listened:
+        if address.startswith("unix:"):
+            continue
+        told, _, port = address.rpartition(":")
+        chosen = host if _is_anywhere(told) else told
+        if is_beside or not _is_loopback(chosen):
+            return f"{chosen}:{port}"
+    return None
+
+
+def _host(address: str) -> str:
+    return address.rpartition(":")[0]
+
+
+def _parsed(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        return ipaddress.ip_address(host.strip("[]"))
+    except ValueError:
+        return None
+
+
+def _is_anywhere(host: str) -> bool:
+    parsed = _parsed(host)
+    return not host if parsed is None else parsed.is_unspecified
+
+
+def _is_loopback(host: str) -> bool:
+    parsed = _parsed(host)
+    return host == "localhost" if parsed is None else parsed.is_loopback

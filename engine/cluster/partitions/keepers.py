@@ -1,0 +1,189 @@
+"""The nodes that keep snapshots for the partitions of a query, all of one moment.
+
+Each node that has a shard takes a snapshot of it while commits are held, by the rules of a query over groups
+(`transactions/distributed/consistent_snapshot.py`). It keeps that for as long as the session lasts by which it was
+asked.
+Promises: a node that is lost, behind, or of a version without partitions is left out, if another one has its shards.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Collection, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import field
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...errors import Error, QueryCanceledError
+from ...executor.remote.failover_wait import is_refusal
+from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...executor.remote.primary_session import labelled
+from ...executor.remote.repeated_settings import settings, statement
+from ...lazy import dataclass
+from ...parser.partitions import Verb, statement_of
+from ...storage import interruption
+from ...transactions.distributed.steps import HOME
+from ...types import Parameters
+from ..distributed.connections.fan_out import at_once
+from ..distributed.transactions.consistent_snapshots import at_one_moment
+from . import registry, snapshots
+
+if TYPE_CHECKING:
+    from ...catalog.model import GroupedTable
+    from ...executor.context import Context
+    from ...gateway.services.cluster import Cluster, PrimarySession
+
+log = logging.getLogger("duckraft.partitions")
+
+_OPEN_S, _ANSWER_S = 1.0, 5.0
+_BEHIND_S = 10.0
+"""Replicas are behind just after a large load. Without them one node would send all its rows."""
+_FEWEST = 3
+"""So many nodes keep the snapshots even of one shard, if there are as many."""
+
+Keep = Callable[[str], object]
+"""Has a node take its snapshots under a name, in place of those that it has. Raises errors.Error."""
+
+
+@dataclass(eq=False)
+class Keepers:
+    """The nodes of the home database, or of one group. nodes: by name. name: under which these have the snapshots."""
+
+    nodes: dict[str, Keep]
+    name: str = field(default="", init=False)
+
+    def look(self, patience_s: float = 0.0) -> None:
+        """Have them show what is committed now. Raises errors.Error if none can.
+
+        Each look has a name of its own, so that a node which is left out has nothing that passes for this moment.
+        patience_s: for how long one that is behind is asked again.
+        """
+        self.name = registry.new_name()
+        tried = partial(self._tried, time.monotonic() + patience_s)
+        errors = dict(zip(self.nodes, at_once(tried, list(self.nodes)), strict=True))
+        failed = {node: error for node, error in errors.items() if error is not None}
+        if len(failed) == len(self.nodes):
+            raise next(iter(failed.values()))
+        for node, error in failed.items():
+            log.info("node %s cannot serve partitions: %s", node, error.message)
+            del self.nodes[node]
+
+    def _tried(self, ends_s: float, node: str) -> Error | None:
+        while True:
+            began_s = time.monotonic()
+            try:
+                self.nodes[node](self.name)
+            except (QueryCanceledError, snapshots.DefinitionsChangedError):
+                raise
+            except Error as error:
+                # One that is behind has waited before it refuses; one that is lost has not.
+                if not (is_refusal(error) and began_s + snapshots.CATCH_UP_S <= time.monotonic() < ends_s):
+                    return error
+                interruption.check()
+            else:
+                return None
+
+
+def keep_at_home(
+    context: Context, stack: ExitStack, places: Collection[int], query: tuple[str, Parameters], version: int
+) -> Keepers:
+    """Have nodes keep shards of which each has a replica. version: of the catalog. Raises errors.Error."""
+    cluster, here = context.gateway.cluster, stack.enter_context(ExitStack())
+
+    def keep_here(name: str) -> None:
+        here.close()
+        snapshots.keep(context, here, name, places, query, version)
+
+    keepers = Keepers({"" if cluster is None else cluster.node: keep_here})
+    if cluster is not None and context.gateway.groups is not None:
+        for node, session in _others(context, cluster, stack, max(_FEWEST, len(places)) - 1).items():
+            keepers.nodes[node] = partial(_keep_there, session, places, query, version)
+    if len(keepers.nodes) == 1:
+        keepers.look()
+    else:
+        _look_together(context, {HOME: keepers})
+    return keepers
+
+
+def keep_in_groups(
+    context: Context,
+    stack: ExitStack,
+    groups: Sequence[str],
+    tables: Sequence[GroupedTable],
+    query: tuple[str, Parameters],
+) -> dict[str, Keepers]:
+    """Have all nodes of some groups keep what these have of some tables. Raises errors.Error."""
+    sessions = stack.enter_context(closing(sessions_of(context).lend()))
+    sessions.planned.add(tables)
+    keepers = {}
+    for group in groups:
+        sessions.open(group)  # It tells what is wrong with a group that has no node to ask.
+        keepers[group] = Keepers(
+            {
+                node: partial(_keep_in_group, context, sessions.at(node), group, query)
+                for node in sessions.replicas(group)
+            }
+        )
+    _look_together(context, keepers)
+    return keepers
+
+
+def _look_together(context: Context, keepers: dict[str, Keepers]) -> None:
+    for one in keepers.values():
+        one.look(_BEHIND_S)  # While nobody waits for it: nodes catch up, and those that cannot are found.
+    at_one_moment(sessions_of(context), {group: one.look for group, one in keepers.items()})
+
+
+def _others(context: Context, cluster: Cluster, stack: ExitStack, count: int) -> dict[str, PrimarySession]:
+    """Sessions like this one at up to so many other nodes, by their names."""
+    told = [statement(context, name, setting) for name, setting in settings(context).items()]
+    found: dict[str, PrimarySession] = {}
+    for node in cluster.nodes():
+        if len(found) == count or node.name == cluster.node or not node.is_present or node.state != "active":
+            continue
+        try:
+            session = cluster.open_reader(node.name, labelled(context, context.client), _OPEN_S)
+            stack.callback(session.close)
+            context.connections.on_interrupt.add(session.cancel)
+            stack.callback(context.connections.on_interrupt.discard, session.cancel)
+            for sql in told:
+                _ask(session, sql)
+        except QueryCanceledError:
+            raise
+        except Error as error:
+            log.info("node %s cannot serve partitions: %s", node.name, error.message)
+        else:
+            found[node.name] = session
+    return found
+
+
+def _keep_there(
+    session: PrimarySession, places: Collection[int], query: tuple[str, Parameters], version: int, name: str
+) -> None:
+    _ask(session, statement_of(Verb.KEEP, name, query[0], version, *places), query[1])
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Impatience:
+    """Ends the session at a node that hangs."""
+
+    expire: Callable[[], None]
+
+
+def _ask(session: PrimarySession, sql: str, parameters: Parameters = None) -> None:
+    """Run a statement at another node. Raises errors.Error, also if that does not answer."""
+    impatience = _Impatience(session.close)
+    interruption.watchdog.watch(impatience, time.monotonic() + _ANSWER_S)
+    try:
+        session.execute(sql, parameters).close()
+    finally:
+        interruption.watchdog.forget(impatience)
+
+
+def _keep_in_group(
+    context: Context, sessions: GroupSessions, group: str, query: tuple[str, Parameters], name: str
+) -> None:
+    text = statement_of(Verb.KEEP, registry.users_name(context, name), query[0])
+    sessions.execute(group, text, query[1]).close()

@@ -1,0 +1,219 @@
+"""A query is divided into partitions: one for each shard if these can answer it alone, else one for all of it.
+
+Promises: together they have the rows that the query would give now in this session, each once. Whoever may not run the
+query gets none.
+Leaves to others: the snapshots (`keepers.py`), reading (`reader.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from typing import TYPE_CHECKING
+
+from ...catalog.grouped import groups_for, planned_over
+from ...commands.ddl.user_types import written_out
+from ...errors import Error, Notice, ProgrammingError
+from ...executor.dml import temporary
+from ...executor.privileges import permission
+from ...gateway.results.query_start import always
+from ...gateway.results.result import Result
+from ...gateway.services.access_control import EMBEDDED
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...planner.shardwise import shardwise
+from ...storage import interruption
+from ...types import Column, Parameters
+from ..distributed.connections.metadata_group import takes_part
+from ..distributed.names.named_tables import named
+from ..forwarding import forwarding
+from . import registry
+from .addresses import addresses
+from .keepers import Keepers, keep_at_home, keep_in_groups
+from .reader import Ticket, WholeAnswer
+from .snapshots import WHOLE, DefinitionsChangedError
+from .views import with_all_views
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...catalog.model import Catalog, GroupedTable
+    from ...executor.context import Context
+
+COLUMNS = (
+    Column("name", "VARCHAR"),
+    Column("schema", "BLOB"),
+    Column("directory", "VARCHAR"),
+    Column("shard", "INTEGER"),
+    Column("group", "VARCHAR"),
+    Column("nodes", "VARCHAR[]"),
+    Column("addresses", "VARCHAR[]"),
+    Column("tickets", "VARCHAR[]"),
+)
+"""Of a row for each partition. The first three are the same in all; the lists tell who can be asked for it, and how."""
+
+_TRIES = 5
+
+
+@dataclass(frozen=True, slots=True)
+class _Partition:
+    """shard: None if it is all of a group, or of the query. tickets: by node, first the one that is to read it."""
+
+    shard: int | None
+    group: str | None
+    tickets: dict[str, Ticket]
+
+
+_Divided = tuple["pa.Schema", Sequence[_Partition]]
+
+
+def divide(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Open the partitions of a query, and tell them. Raises errors.Error."""
+    forwarding.catch_up(context)
+    statement = Statement(context.as_meant(sql))
+    if statement.kind is not StatementKind.QUERY:
+        raise ProgrammingError(
+            "only a query can be read as partitions",
+            sqlstate="42809",
+            hint="Use a sink to write rows to a table.",
+        )
+    permission.admit(context, statement)
+    name = registry.new_name()
+    with registry.opening(context, name) as stack:
+        divided = _by_shards(context, stack, statement, parameters)
+        if isinstance(divided, str):
+            why, divided = divided, _as_one(context, stack, statement, parameters)
+            context.notices.append(
+                Notice(
+                    "the query result is a single partition, buffered in a file",
+                    detail=f"The query cannot run on each shard independently: {why}.",
+                    hint="Limit the query to projections, filters and joins on the shard key, and do the rest in "
+                    "the readers.",
+                )
+            )
+        is_embedded = context.client.protocol == EMBEDDED
+        directory = str(registry.new_files(context, stack).directory) if is_embedded else None
+        (schema, partitions), known = divided, addresses(context)
+    common = (name, schema.serialize().to_pybytes(), directory)
+    rows = [
+        (
+            *(*common, one.shard, one.group, list(one.tickets)),
+            [known.get(node) for node in one.tickets],
+            [ticket.encode() for ticket in one.tickets.values()],
+        )
+        for one in partitions
+    ]
+    return Result(COLUMNS, "SELECT", rows=rows, rowcount=len(rows))
+
+
+def _by_shards(
+    context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
+) -> _Divided | str:
+    """A partition for each shard, or the reason why not. What changes meanwhile makes it begin anew."""
+    is_alone = context.connections.transactions.explicit is None
+    for left in reversed(range(_TRIES)):
+        try:
+            with ExitStack() as attempt:
+                divided = _attempt(context, attempt, statement, parameters)
+                stack.enter_context(attempt.pop_all())
+        except Error as error:
+            if not (error.retryable and left and is_alone):
+                raise
+            interruption.check()
+            forwarding.catch_up(context)
+        else:
+            break
+    return divided
+
+
+def _sees_more(context: Context, sql: str) -> str | None:
+    """What the session sees that a snapshot of a shard would not, if anything."""
+    transaction, groups = context.connections.transactions.explicit, context.group_sessions
+    if transaction is not None and (
+        not transaction.isolation.sees_anew
+        or context.connections.snapshots.is_held
+        or takes_part(context)
+        or (groups is not None and groups.begun)
+    ):
+        return "its transaction has uncommitted writes or its own snapshot"
+    if context.has_own_macros or context.gateway.calls_macro(sql):
+        return "it may call a macro, which is not available on the shards"
+    return "a temporary table hides a permanent table" if temporary.hides(context, sql) else None
+
+
+def _attempt(
+    context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
+) -> _Divided | str:
+    catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
+    if (why := _sees_more(context, viewed.text)) is not None:
+        return why
+    tables = named(context, viewed) if catalog.grouped else []
+    sql = written_out(context.gateway, viewed.text) if tables else viewed.text
+    with context.binder.given(parameters) as binder:
+        planned = planned_over(catalog, groups_for(tables), context.temporaries) if tables else catalog
+        places = shardwise(sql, parameters, planned, binder)
+    if isinstance(places, str):
+        return places
+    # As any query, this one waits for definitions that are not committed, and for rows that are changing places.
+    with closing(_run(context, f"{_without_semicolon(statement)}\nLIMIT 0", parameters)) as result:
+        schema = result.fetch_record_batch().schema
+    try:
+        return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
+    except ProgrammingError as error:  # Such as for a column whose name says which database or view it is of.
+        stack.close()
+        return f"a shard rejected the query ({error.message.splitlines()[0]})"
+
+
+def _kept(
+    context: Context,
+    stack: ExitStack,
+    catalog: Catalog,
+    tables: Sequence[GroupedTable],
+    places: dict[int, int],
+    query: tuple[str, Parameters],
+) -> list[_Partition]:
+    """Have snapshots kept of some places, by the numbers of their shards. tables: those over groups."""
+    if tables:
+        groups = groups_for(tables)
+        kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
+        forwarding.catch_up(context)
+        if context.gateway.catalog.version != catalog.version:
+            raise DefinitionsChangedError
+        return [_Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()]
+    keepers = keep_at_home(context, stack, list(places.values()), query, catalog.version)
+    return [
+        _Partition(shard, None, _tickets(keepers, place, turn))
+        for turn, (shard, place) in enumerate(places.items())
+    ]
+
+
+def _tickets(keepers: Keepers, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
+    """By node, from the one whose turn it is."""
+    nodes = list(keepers.nodes)
+    first = turn % len(nodes)
+    return {
+        node: Ticket(keepers.name, place, group, node if group else "")
+        for node in (*nodes[first:], *nodes[:first])
+    }
+
+
+def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters: Parameters) -> _Divided:
+    """Run the query, and keep its rows on this node."""
+    files, name = registry.new_files(context, stack), registry.new_name()
+    with closing(_run(context, statement.text, parameters)) as result:
+        schema = result.fetch_record_batch().schema
+        file, _ = files.add(schema, result.batches())
+    registry.publish(context, stack, name, WholeAnswer(result.columns, files, file))
+    cluster = context.gateway.cluster
+    return schema, [_Partition(None, None, {"" if cluster is None else cluster.node: Ticket(name)})]
+
+
+def _run(context: Context, sql: str, parameters: Parameters) -> Result:
+    context.wants_arrow = always
+    return context.run(sql, parameters)
+
+
+def _without_semicolon(statement: Statement) -> str:
+    return statement.text[: next(one.end for one in reversed(significant(statement.text)) if one.text != ";")]

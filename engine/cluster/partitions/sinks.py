@@ -1,0 +1,138 @@
+"""Rows that many writers bring for one table. They wait in files on this node, until one statement inserts them.
+
+A writer gets a receipt for what it has brought, and only rows whose receipts are shown go into the table. So a task
+that is run twice does no harm, and no writer holds a lock for which another one could wait.
+Promises: all rows of these receipts are inserted, or none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import nullcontext
+from functools import partial
+from itertools import chain
+from typing import TYPE_CHECKING
+
+import pyarrow as pa
+
+from ...commands.transactions import own_transaction
+from ...errors import ProgrammingError
+from ...executor.dml.uploaded_rows import handed_in
+from ...executor.privileges import permission
+from ...gateway.home import HOME
+from ...gateway.results.query_start import Opening, exactly
+from ...gateway.results.result import Result
+from ...gateway.services.access_control import EMBEDDED
+from ...lazy import dataclass
+from ...parser.lexer import significant
+from ...parser.names import folded, name_at
+from ...parser.partitions import malformed
+from ...parser.statement import Statement
+from ...parser.target import name_of_target
+from ...storage.row_files import RowFiles, closed
+from ...storage.rows import HANDED_IN
+from ...types import Column, quote_identifier
+from ..distributed.names.named_tables import find
+from ..forwarding import forwarding
+from . import registry
+from .addresses import addresses
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...executor.context import Context
+
+_OPENED = (
+    Column("name", "VARCHAR"),
+    Column("directory", "VARCHAR"),
+    Column("address", "VARCHAR"),
+    Column("columns", "VARCHAR[]"),
+    Column("types", "VARCHAR[]"),
+)
+_INSERTS = {"error": "INSERT", "ignore": "INSERT OR IGNORE", "replace": "INSERT OR REPLACE"}
+_WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
+
+
+@dataclass(frozen=True, slots=True)
+class _Sink:
+    """insert: the statement that reads its rows as HANDED_IN."""
+
+    insert: str
+    files: RowFiles
+
+
+def open_sink(context: Context, named: str, on_conflict: str) -> Result:
+    """Open one for a table, named as in SQL, if the session may insert into that. Raises errors.Error."""
+    if on_conflict not in _INSERTS:
+        raise malformed()
+    forwarding.catch_up(context)
+    table = _table(context, named)
+    # In full: a temporary table that comes later must not get the rows.
+    target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
+    insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(HANDED_IN)}"
+    permission.admit(context, Statement(insert))
+    name, cluster = registry.new_name(), context.gateway.cluster
+    with registry.opening(context, name) as stack:
+        files = registry.new_files(context, stack)
+        registry.publish(context, stack, name, _Sink(insert, files))
+        address = None if cluster is None else addresses(context).get(cluster.node)
+    directory = str(files.directory) if context.client.protocol == EMBEDDED else None
+    names, types = [one.name for one in table.columns], [one.type for one in table.columns]
+    return Result(_OPENED, "SELECT", rows=[(name, directory, address, names, types)], rowcount=1)
+
+
+def _table(context: Context, named: str) -> Table:
+    """That which a name means in the session. Raises ProgrammingError."""
+    lexemes = significant(named)
+    found = name_at(lexemes, 0) if lexemes else None
+    if found is None or found[1] != len(lexemes):
+        raise ProgrammingError(
+            f"invalid table name {named!r}",
+            sqlstate="42602",
+            hint='Use SQL syntax, for example shop."Order Lines".',
+        )
+    written = ".".join(map(quote_identifier, found[0]))
+    name = name_of_target(context.as_meant(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
+    gateway, grouped = context.gateway, find(context, name)
+    table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
+    is_temporary = len(name) == 1 and folded(name[0]) in context.temporaries
+    if table is None or is_temporary or gateway.is_elsewhere(name):
+        raise ProgrammingError(
+            f"table {named} does not exist",
+            sqlstate="42P01",
+            hint="Create the table first with CREATE TABLE. A sink cannot write to a temporary or attached table.",
+        )
+    return table
+
+
+def write(context: Context, name: str) -> Result:
+    """Keep the rows that were handed in, and give a receipt for them. Raises errors.Error."""
+    sink = registry.find(context, name, _Sink)
+    opening = Opening(context.connections.gateway, f"FROM {quote_identifier(HANDED_IN)}", None, None, exactly)
+    opening.run()
+    result = opening.result()
+    try:
+        written = sink.files.add(result.fetch_record_batch().schema, result.batches())
+    finally:
+        result.close()
+    return Result(_WRITTEN, "SELECT", rows=[written], rowcount=1)
+
+
+def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
+    """Insert the rows of some receipts, and close the sink. It stays open if that fails. Raises errors.Error."""
+    if name not in context.partitions:
+        raise closed()
+    sink = registry.find(context, name, _Sink)
+    # Writers that infer types from their values do not all find the same.
+    by_schema: dict[bytes, tuple[pa.Schema, list[str]]] = {}
+    for receipt in dict.fromkeys(receipts):
+        schema = sink.files.schema(receipt)
+        by_schema.setdefault(schema.serialize().to_pybytes(), (schema, []))[1].append(receipt)
+    count = 0
+    is_whole = len(by_schema) < 2 or context.connections.transactions.explicit is not None
+    with nullcontext() if is_whole else own_transaction(context):
+        for schema, files in by_schema.values():
+            batches = chain.from_iterable(map(sink.files.batches, files))
+            rows = pa.RecordBatchReader.from_batches(schema, batches)
+            count += handed_in(context, rows, partial(context.run, sink.insert)).rowcount
+    registry.close(context, name)
+    return Result((), f"INSERT 0 {count}", rowcount=count)

@@ -1,0 +1,196 @@
+"""Snapshots of shards in this process, on which any session of their user can run one query, as often as it likes.
+
+A snapshot is a transaction of DuckDB's, which no two connections share, and which an error or an interrupt ends. So
+each shard has a few of the same moment: for readers that come at once, and for those that come after a mishap.
+Promises: whatever is committed or defined later, every read gives the same rows, or fails.
+Leaves to others: which query (`planner/shardwise.py`), that other nodes have the same moment (`keepers.py`).
+"""
+
+from __future__ import annotations
+
+import copy
+import threading
+import time
+from collections.abc import Collection
+from contextlib import ExitStack
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from ...errors import Error, OperationalError, SerializationError
+from ...gateway.results.arrow import ArrowRows
+from ...gateway.results.query_start import Opening, always
+from ...gateway.results.result import Result
+from ...gateway.shards.snapshot_start import look
+from ...parser.consistency import Consistency
+from ...storage import duck
+from ...storage.row_files import closed
+from ...types import Parameters
+from . import registry
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+WHOLE = -2
+"""In the place of a shard: all of this database, which is a group."""
+COPIES = 3
+_KEEP_TIME_ZONE = "SET SESSION TimeZone = system.main.current_setting('TimeZone')"
+CATCH_UP_S = 0.4
+_PATIENCE_S = 1.0
+"""A reader that is told to stop mostly does so with its next batch. Interrupting it would cost the snapshot."""
+
+
+class DefinitionsChangedError(SerializationError):
+    """The catalog is not that by which the query was taken apart."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "the schema changed while the partitions were being created", hint="Request the partitions again."
+        )
+
+
+class Snapshots:
+    """Those for one query. Safe for threads."""
+
+    def __init__(self, sql: str, parameters: Parameters) -> None:
+        self._sql = sql
+        self._parameters = copy.deepcopy(parameters)  # The caller may go on changing its lists.
+        self._lock = threading.RLock()  # A result that is collected as garbage gives its connection back.
+        self._generation = 0
+        self._free: dict[int, list[duck.Connection]] = {}
+        self._in_use: dict[duck.Connection, int] = {}
+
+    def take(self, context: Context, places: Collection[int]) -> None:
+        """Have the snapshots show what is committed now, with the settings of a session. Raises errors.Error."""
+        transactions = context.gateway.transactions
+        self._generation = transactions.supervisor.generation
+        for place in places:
+            copies = self._free[place] = []
+            copies.extend(
+                context.connections.new_shard(None if place == WHOLE else place) for _ in range(COPIES)
+            )
+        with transactions.gate.snapshot():
+            for place, copies in self._free.items():
+                for connection in copies:
+                    duck.execute(connection, "BEGIN")
+                    look(connection, list(transactions.stores) if place == WHOLE else [place])
+        for connection in chain.from_iterable(self._free.values()):
+            # The gateway's views, macros and types have a snapshot of their own, which begins with a look, too.
+            duck.rows(connection, f"DESCRIBE {self._sql}", self._parameters)
+            duck.execute(connection, _KEEP_TIME_ZONE)
+
+    def read(self, context: Context, place: int) -> Result:
+        """The rows of the query on one shard, as Arrow. Raises errors.Error."""
+        if context.gateway.transactions.supervisor.generation != self._generation:
+            raise OperationalError(
+                "the snapshot of the partition is no longer available: DuckDB was restarted",
+                sqlstate="55000",
+                hint="Request new partitions.",
+            )
+        connection = self._borrow(place)
+        stop = _Stopping(connection)
+        context.connections.on_interrupt.add(stop)
+        with ExitStack() as stack:
+            stack.callback(self._give_back, connection)
+            stack.callback(context.connections.on_interrupt.discard, stop)
+            stack.callback(stop.end)
+            opening = Opening(connection, self._sql, self._parameters, None, always)
+            opening.run()
+            return passed_on(opening.result(), stack)
+
+    def close(self) -> None:
+        """Nobody begins to read any more; who is reading may finish."""
+        with self._lock:
+            free, self._free = self._free, {}
+        for copies in free.values():
+            for connection in copies:
+                connection.close()
+
+    def _borrow(self, place: int) -> duck.Connection:
+        with self._lock:
+            copies = self._free.get(place)
+            if copies is None:
+                raise closed()
+            if copies:
+                self._in_use[connection := copies.pop()] = place
+                return connection
+            if place in self._in_use.values():
+                raise OperationalError(
+                    f"too many concurrent readers of the partition (limit {COPIES})",
+                    sqlstate="55006",
+                    hint="Retry when one of the readers has finished.",
+                    retryable=True,
+                )
+        raise OperationalError(
+            f"the snapshot of the partition is no longer available: {COPIES} reads failed or were canceled",
+            sqlstate="55000",
+            hint="Request new partitions.",
+        )
+
+    def _give_back(self, connection: duck.Connection) -> None:
+        try:
+            duck.clean_up(connection, "SELECT 1")
+        except Error:
+            is_whole = False
+        else:
+            is_whole = True
+        with self._lock:
+            copies = self._free.get(self._in_use.pop(connection))
+            if is_whole and copies is not None:
+                copies.append(connection)
+                return
+        connection.close()
+
+
+class _Stopping:
+    """Called again and again while a statement has not noticed that it must stop."""
+
+    def __init__(self, connection: duck.Connection) -> None:
+        self._connection: duck.Connection | None = connection
+        self._lock = threading.RLock()
+        self._since_s: float | None = None
+
+    def __call__(self) -> None:
+        with self._lock:
+            self._since_s = self._since_s or time.monotonic()
+            if self._connection is not None and time.monotonic() - self._since_s > _PATIENCE_S:
+                duck.interrupt(self._connection)
+
+    def end(self) -> None:
+        """The connection is about to be somebody else's."""
+        with self._lock:
+            self._connection = None
+
+
+def keep(
+    context: Context,
+    stack: ExitStack,
+    name: str,
+    places: Collection[int],
+    query: tuple[str, Parameters],
+    catalog_version: int | None,
+) -> None:
+    """Publish snapshots of all that is committed, on whichever node. Raises errors.Error.
+
+    catalog_version: that which says what is at these places; None in a group, for which its client looks.
+    """
+    gateway = context.gateway
+    if gateway.cluster is not None:
+        gateway.cluster.wait_readable(Consistency.STRONG, CATCH_UP_S)
+    catalog = gateway.catalog
+    if catalog.pending is not None or catalog_version not in (None, catalog.version):
+        raise DefinitionsChangedError
+    snapshots = Snapshots(*query)
+    stack.callback(snapshots.close)
+    snapshots.take(context, places)
+    if gateway.catalog is not catalog:
+        raise DefinitionsChangedError
+    registry.publish(context, stack, name, snapshots)
+
+
+def passed_on(result: Result, stack: ExitStack) -> Result:
+    """A result that comes as Arrow, as one that streams in this session; the stack is closed behind its last row."""
+    stack.callback(result.close)
+    schema = result.fetch_record_batch().schema
+    # The session takes the connection of a result for one of its own, so it is told of none that others share.
+    rows = ArrowRows(schema, result.batches(), stack.pop_all().close, waits=True)
+    return Result(result.columns, "SELECT", arrow=rows)

@@ -1,0 +1,60 @@
+"""What the statements about partitions do (`parser/partitions.py`). They are for `dbapi`, and for other nodes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.results.result import Result
+from ...gateway.services.access_control import EMBEDDED
+from ...parser.partitions import Verb, malformed, parse_partitions
+from ...types import Parameters
+from . import query_division, reader, registry, sinks, snapshots
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+_KEPT = "kept for another node"
+"""Its session has one set of snapshots at a time."""
+
+
+def run(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run one of them. Raises errors.Error."""
+    if context.client.protocol not in (EMBEDDED, "lines"):
+        raise NotSupportedError(
+            "partitions and sinks require the line protocol",
+            hint="Connect with `duckraft.connect()`, and call `partitions()` or `sink()`.",
+        )
+    match parse_partitions(sql):
+        case Verb.OF, [str(query)]:
+            return query_division.divide(context, query, parameters)
+        case Verb.READ, [str(ticket)]:
+            return reader.read(context, reader.Ticket.decode(ticket))
+        case Verb.FOR, [str(table), str(on_conflict)]:
+            return sinks.open_sink(context, table, on_conflict)
+        case Verb.WRITE, [str(name)]:
+            return sinks.write(context, name)
+        case Verb.COMMIT, [str(name), *receipts]:
+            return sinks.commit(context, name, [str(receipt) for receipt in receipts])
+        case Verb.CLOSE, [str(name)]:
+            registry.close(context, name)
+        case Verb.KEEP, [str(name), str(query)]:
+            _keep(context, name, [snapshots.WHOLE], (query, parameters), None)
+        case Verb.KEEP, [str(name), str(query), int(version), *places]:
+            _keep(context, name, [int(place) for place in places], (query, parameters), version)
+        case _:
+            raise malformed()
+    return Result((), "PARTITIONS")
+
+
+def _keep(
+    context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
+) -> None:
+    if not context.client.node:  # Only that node has looked at the rights, and at what the query is.
+        raise ProgrammingError(
+            "only another node can request that snapshots be retained",
+            sqlstate="42501",
+            hint="Use PARTITIONS OF with a query.",
+        )
+    with registry.opening(context, _KEPT) as stack:
+        snapshots.keep(context, stack, name, places, query, version)

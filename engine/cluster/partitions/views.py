@@ -1,0 +1,43 @@
+"""A query with the queries of views in the place of their names, so that shards can run it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.model import Table, TableState
+from ...executor.context import Context
+from ...gateway.fixed_names import query_of_view
+from ...parser.fingerprint import number_parameters
+from ...parser.statement import Statement
+from ...planner.analysis import analyse
+from ...sharding import SpreadStrategy
+from ...types import quote_identifier
+
+_DEEPEST = 32
+"""So many views may read each other."""
+
+
+def with_all_views(context: Context, query: Statement) -> Statement:
+    """A query without the names of any views of the database."""
+    catalog = context.gateway.catalog
+    views = {
+        one.key[1:]: one
+        for one in catalog.definitions
+        if one.kind == "VIEW" and one.key[2] not in context.temporaries
+    }
+    tables = {
+        key: Table(one.schema, one.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
+        for key, one in views.items()
+    }
+    for _ in range(_DEEPEST if views else 0):
+        text = number_parameters(query.text)
+        analysis = analyse(text, replace(catalog, tables=tables, grouped={}))
+        if analysis is None or not analysis.refs:
+            break
+        for ref in sorted(analysis.refs, key=lambda ref: -ref.start):
+            alias = "" if ref.has_alias else f" AS {quote_identifier(ref.table.name)}"
+            text = (
+                f"{text[: ref.start]}({query_of_view(catalog, views[ref.table.key])}){alias}{text[ref.end :]}"
+            )
+        query = query.in_words(text)
+    return query

@@ -1,0 +1,57 @@
+"""Finds where tables and their shadows differ, by digests of buckets that each site makes of its own rows.
+
+Leaves to others: the digests (`site/routes.py`), what is done about a difference (`protocol/rules.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from ...storage import duck
+from ...storage.arriving import arriving
+from ...storage.rows import unpacked
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from .planning import Plan
+    from .sites import Sites
+
+_DIFFERING = """
+    SELECT bucket, (system.main.sum(rows) + system.main.abs(system.main.sum(side * rows))) // 2
+    FROM digests GROUP BY bucket
+    HAVING system.main.sum(side * rows) <> 0 OR system.main.sum(side * digest::HUGEINT) % 18446744073709551616 <> 0
+"""
+"""The buckets whose two sides differ, each with the rows of the larger one."""
+
+
+def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
+    """As `steps.Compare`. scope: as sites take it. Raises errors.Error."""
+
+    def digests(asked: Sequence[str], *, of_shadows: bool) -> list[bytes]:
+        return [stream for site in asked for stream in sites.ask(site, "digests", scope, bits, of_shadows)]
+
+    there, targets = digests(plan.move.sources, of_shadows=False), plan.targets
+    is_copied = plan.target.tables[0].is_reference
+    found: dict[int, int] = {}
+    for together in [(site,) for site in targets] if is_copied else [targets]:
+        found |= _buckets(sites.context.gateway, there, digests(together, of_shadows=True))
+    return found
+
+
+def _buckets(gateway: Gateway, there: Sequence[bytes], arrived: Sequence[bytes]) -> dict[int, int]:
+    import pyarrow as pa
+
+    batches = [
+        batch.append_column("side", pa.repeat(side, batch.num_rows))
+        for side, streams in ((1, there), (-1, arrived))
+        for stream in streams
+        for batch in unpacked(stream)
+    ]
+    if not batches:
+        return {}
+    with (
+        gateway.asking(about_rows=False) as connection,
+        arriving(connection, "digests", batches[0].schema, batches),
+    ):
+        return dict(duck.rows(connection, _DIFFERING))

@@ -1,0 +1,160 @@
+"""The switch, as the home's catalog has it: decided, made by all sites, concluded.
+
+Promises: one change of the catalog decides it. Where nothing is left to do then, that change concludes it, too.
+Leaves to others: when it may be decided (`protocol/rules.py`), what a site does (`site/`).
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Catalog, GroupedTable
+from ...catalog.resharding import Layout, Outcome, Stage, Task, Trouble
+from ...commands.ddl.local_keys import without_local_keys
+from ...errors import Error, InternalError
+from ...executor.remote.group_sessions import sessions_of
+from ...transactions.distributed.steps import HOME
+from ...types import quote_identifier
+from ..distributed.connections.step_requests import carry_out
+from ..distributed.ddl.catalog_sync import refresh
+from . import layouts, planning, tasks
+from .protocol import rules, steps
+from .site import shadows
+from .site.requests import Site
+from .site.routes import outdated
+
+if TYPE_CHECKING:
+    from .planning import Plan
+    from .sites import Sites
+
+
+def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
+    """Raise errors.Error if the shadows lack something that the tables have got, such as an index."""
+    catalog = sites.context.gateway.catalog
+    if catalog.version == sites.checked_version:
+        return
+    source = layouts.layout_of(catalog, task.names)
+    layouts.check_unlinked(sites.context.gateway, source)
+    layouts.check_kept_keys(sites.context.gateway, plan.target)
+    is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
+    if is_changing or not layouts.is_same(plan.source, source):
+        raise outdated("the schema has changed")
+    if planning.described(sites, source, plan.target).definitions != task.definitions:
+        raise outdated("the schema has changed")
+    sites.checked_version = catalog.version
+
+
+def decide(sites: Sites, task: Task, plan: Plan) -> Task:
+    """As `steps.Decide`. The caller holds HOME's fence. Raises errors.Error."""
+    gateway = sites.context.gateway
+    check_definitions(sites, task, plan)
+    before = gateway.catalog
+    now, shadow = tasks.find(before.resharding, task.number), before.resharding.shadow(task.number)
+    if shadow is None:
+        raise InternalError("claimed task has no shadow table")
+    if now.stage is not task.stage or now.is_reversing != task.is_reversing:
+        raise tasks.SteeredError
+    switch = before.resharding.layout + 1
+    has_more = (
+        bool(task.groups) or any(one.is_trimmed for one in task.kept) or plan.target.tables[0].is_reference
+    )
+    catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch)
+    left = replace(plan.source, group_shards=plan.shards[plan.sources[0]] if plan.source.groups else 0)
+    now = replace(now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=Trouble(), is_paused=False)
+    now = now if plan.is_uniform else replace(now, reversible_s=0.0)
+    now = now if has_more else _concluded(now)
+    Site(sites.context, task.number, sites.epoch).check()
+    try:
+        gateway.catalogs.publish(catalog.with_resharding(catalog.resharding.with_task(now)))
+    except Error as error:
+        if not error.outcome_known:  # Whoever writes by the old layout now might be lost.
+            closed = before.resharding.with_shadow(replace(shadow, is_closed=True))
+            gateway.catalogs.adopt(before.with_resharding(closed))
+        raise
+    shadows.show(gateway, before, shadow)
+    return now
+
+
+def finish(sites: Sites, task: Task) -> None:
+    """Have all sites make a switch that is decided, and conclude it. Raises errors.Error."""
+    catalog = sites.context.gateway.catalog
+    layout, shadow = layouts.layout_of(catalog, task.names), catalog.resharding.shadow(task.number)
+    sites.epoch = 0 if shadow is None else shadow.epoch
+
+    def ask(wanted: steps.Ask) -> None:
+        if not isinstance(wanted, steps.Swap):
+            _conclude(sites, task, layout)
+        elif wanted.site != HOME:
+            sites.ask(wanted.site, "swap", task.switch, _trims(task, layout, wanted.site))
+
+    carry_out(rules.finish(task.groups), ask)
+
+
+def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
+    gateway = sites.context.gateway
+    sites.ask(HOME, "swap", task.switch, _trims(task, layout, HOME))
+    if layout.groups and (not task.target.groups or task.wanted.is_bare):
+        with shadows.changing_catalog(gateway), suppress(Error):
+            _learn_definitions(sites, task)
+    tasks.update(gateway, task, _concluded)
+
+
+def _learn_definitions(sites: Sites, task: Task) -> None:
+    """Have the catalog tell them in the words of the groups, which is how it knows whether one has made a change."""
+    gateway = sites.context.gateway
+    for name in task.names:
+        one = gateway.catalog.grouped.get(name)
+        if one is not None and one.change is None:
+            refresh(gateway, sessions_of(sites.context), one)
+
+
+def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:
+    """As `shadows.open_swapped` takes them."""
+    groups = layouts.groups_in(layout)
+    return [
+        (
+            None if groups else one.new,
+            [f"{layouts.place_sql(layout, table)} <> {one.new}" for table in layout.tables],
+        )
+        for one in task.kept
+        if one.is_trimmed and site == (groups[one.new] if groups else HOME)
+    ]
+
+
+def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> Catalog:
+    """A catalog that has the tables over the groups of the plan, or over none."""
+    for wanted, blueprint in zip(plan.target.tables, plan.shadows, strict=True):
+        table = before.table_of(wanted.key)  # Its keys may have changed since the plan was made.
+        one = catalog.grouped.get(table.key)
+        if one is not None:
+            catalog = catalog.without_grouped(one)
+        if plan.target.groups:
+            moved = replace(
+                without_local_keys(table),
+                constraint_names=(blueprint.table if one is None else table).constraint_names,
+                strategy=wanted.strategy,
+                is_pinned=wanted.is_pinned,
+                primary_key=() if plan.target.is_bare else table.primary_key,
+                placements=(),
+                version=catalog.version + 1,
+                layout=switch,
+            )
+            made = (
+                blueprint.statements(quote_identifier(table.schema))
+                if one is None or plan.target.is_bare
+                else one.made_by
+            )
+            catalog = catalog.with_grouped(GroupedTable(moved, plan.target.groups, tuple(made)))
+    return catalog
+
+
+def _concluded(task: Task) -> Task:
+    if task.is_detour:
+        return replace(task, stage=Stage.CLEANING)
+    if task.is_reversing:
+        return replace(task, stage=Stage.CLEANING, outcome=Outcome.REVERSED, trouble=Trouble())
+    stage = Stage.REVERSIBLE if task.reversible_s else Stage.CLEANING
+    return replace(task, stage=stage, outcome=Outcome.DONE, switched_at=time.time(), trouble=Trouble())

@@ -1,0 +1,162 @@
+"""Layouts as a task sees them: rows in places, each a shard of the home database or a group."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...admin.system_tables.grouped import clause_of
+from ...catalog.colocation import are_alike, colocated
+from ...catalog.grouped import ByGroup
+from ...catalog.model import Catalog, GroupedTable, Table
+from ...catalog.resharding import Layout, TableKey
+from ...commands.ddl.foreign_keys import keys_to
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.dml.targets import WriteTargets
+from ...transactions.distributed.steps import HOME
+from ...types import quote_identifier
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ...sharding import Strategy
+
+_DEALT = "system.main.hash(rowid)"
+"""What places a row that has no key: where it was before says nothing of where it is wanted."""
+
+
+def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
+    """That which tables have now. Raises ProgrammingError (42P01) if one is gone."""
+    tables: list[Table] = []
+    groups: tuple[str, ...] = ()
+    for name in names:
+        one = catalog.grouped.get(name)
+        table = catalog.table(*name) if one is None else one.table
+        if table is None:
+            raise ProgrammingError(f'table "{name[1]}" was dropped or renamed', sqlstate="42P01")
+        tables.append(table)
+        groups = () if one is None else one.groups
+    return Layout(tuple(tables), groups)
+
+
+def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
+    """That of tables and of all that DuckDB's foreign keys link to them, the first one first. Raises errors.Error."""
+    linked = list(names)
+    for name in linked:
+        table = gateway.catalog.table(*name)
+        related = () if table is None else gateway.shared(WriteTargets).related(table)
+        linked += [other.key for other in related if other.key not in linked]
+    return layout_of(gateway.catalog, linked)
+
+
+def check_unlinked(gateway: Gateway, layout: Layout) -> None:
+    """Raise NotSupportedError if a foreign key links its tables to others, and DuckDB keeps it."""
+    others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
+    if others:
+        raise held_by_key(
+            layout.tables[0],
+            f'links it to table "{others[0].name}", which was created after the task started',
+        )
+
+
+def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
+    """Raise NotSupportedError if tables would lose keys that duckraft keeps, by being copied bare."""
+    for one in wanted.tables:
+        table = gateway.catalog.listed_table(*one.key)
+        if table is None or not wanted.is_bare:
+            continue
+        if table.foreign_keys or keys_to(gateway.catalog, table):
+            raise held_by_key(table, "would be lost")
+        if keys := table.declared_global_keys:
+            raise NotSupportedError(
+                f'cannot reshard table "{table.name}": unique key "{keys[0].name}" cannot be '
+                "enforced in the new layout",
+                hint="Drop the unique key first.",
+            )
+
+
+def held_by_key(table: Table, why: str) -> NotSupportedError:
+    """That a foreign key keeps a table where it is."""
+    return NotSupportedError(
+        f'cannot reshard table "{table.name}": a foreign key {why}',
+        hint="Drop the foreign key first.",
+    )
+
+
+def strategy_of(layout: Layout) -> Strategy:
+    """The one that all its tables have."""
+    return layout.tables[0].strategy
+
+
+def groups_in(layout: Layout) -> tuple[str, ...]:
+    """Its groups, each once: its places, if it has any."""
+    return tuple(dict.fromkeys(layout.groups))
+
+
+def sites_of(layout: Layout) -> tuple[str, ...]:
+    """The databases that have its rows."""
+    return groups_in(layout) or (HOME,)
+
+
+def place_count(layout: Layout) -> int:
+    """How many places it has."""
+    return len(groups_in(layout)) or strategy_of(layout).shard_count
+
+
+def place_sql(layout: Layout, table: Table) -> str:
+    """The place of a row of one of its tables, as an expression; 0 where all places have all rows."""
+    groups, strategy = groups_in(layout), table.strategy
+    if table.is_reference:
+        return "0"
+    if groups and strategy.key:
+        strategy = ByGroup(strategy, tuple(map(groups.index, layout.groups)))
+    return shard_sql(strategy, place_count(layout), _DEALT)
+
+
+def shard_in_group_sql(strategy: Strategy) -> str:
+    """The shard that a row has inside of its group, whose strategy this is."""
+    return shard_sql(strategy, strategy.shard_count, f"({_DEALT} >> 32)")
+
+
+def shard_sql(strategy: Strategy, count: int, dealt: str) -> str:
+    """One of so many shards: by the key, or by a number if there is none."""
+    if not strategy.key:
+        return f"({dealt} % {count})::INTEGER"
+    return f"({strategy.shard_sql([quote_identifier(column.name) for column in strategy.key])})"
+
+
+def has_same_key(one: Layout, other: Layout) -> bool:
+    """Whether they differ in no more than how the keys are shared out."""
+    return all(
+        (first.strategy.kind, first.strategy.key) == (second.strategy.kind, second.strategy.key)
+        for first, second in zip(one.tables, other.tables, strict=True)
+    )
+
+
+def is_same(wanted: Layout, current: Layout) -> bool:
+    """Whether nothing is to be done, as far as the home's catalog tells."""
+    return (
+        has_same_key(wanted, current)
+        and strategy_of(wanted).to_json() == strategy_of(current).to_json()
+        and wanted.groups == current.groups
+        and wanted.tables[0].placements in ((), current.tables[0].placements)
+    )
+
+
+def colocated_with(catalog: Catalog, name: TableKey) -> list[TableKey]:
+    """A table, and behind it those whose equal keys are where its own are."""
+    layout = layout_of(catalog, [name])
+    table = layout.tables[0]
+    if not layout.groups:
+        return [name, *(other.key for other in catalog.ready_tables() if colocated(table, other))]
+    others = (one.table for one in catalog.grouped.values() if one.groups == layout.groups)
+    alike = (other for other in others if table.shard_key and are_alike(table.strategy, other.strategy))
+    return [name, *(other.key for other in alike if other.key != name)]
+
+
+def clause(layout: Layout) -> str:
+    """It as CREATE TABLE would say it."""
+    table = layout.tables[0]
+    if not layout.groups:
+        return table.strategy.clause()
+    within = f", {layout.group_shards} shards in each" if layout.group_shards else ""
+    return clause_of(GroupedTable(table, layout.groups)) + within

@@ -1,0 +1,225 @@
+"""Carries out what the rules of a move ask, for one attempt of a task; and fills the shadows before they are compared.
+
+Promises: while clients are at work and the machine of a site has little room, the copy rests so that it takes `SHARE`
+of a processor. It never rests, and heeds nobody, behind a fence.
+Leaves to others: the rules (`protocol/rules.py`), the attempts (`runner.py`), the decision (`cutover.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ...catalog.resharding import Progress, Stage, Task, Trouble
+from ...errors import LockTimeoutError
+from ...transactions.distributed.steps import HOME
+from ...transactions.locks import Mode
+from ...transactions.transactions import CATALOG
+from ..distributed.connections.step_requests import carry_out
+from . import cutover, layouts, tasks
+from .comparison import differing
+from .protocol import steps
+from .site import keys
+from .site.copies import Piece
+from .site.shadows import changing_catalog
+
+if TYPE_CHECKING:
+    from .planning import Plan
+    from .sites import Sites
+
+SHARE = 0.15
+"""Replicas take as much again, each. By the time that passes instead, a busy machine would throttle a task twice."""
+FENCE_S = 0.15
+"""How long a fence waits for open transactions at first; so long those wait that begin meanwhile."""
+_PATIENT_ROUNDS, _FENCE_MAX_S = 4, 5.0
+"""After each so many rounds in vain it waits twice as long, up to this: transactions may overlap for ever."""
+_SPREAD_S = 0.1
+"""For the nodes to hear that the tables are closed."""
+_SAVE_S = 1.0
+
+
+class Mover:
+    """Used by the thread of the task. rest: waits for so many seconds; raises SteeredError if the attempt is to end."""
+
+    def __init__(self, sites: Sites, task: Task, plan: Plan, rest: Callable[[float], object]) -> None:
+        self.task = task
+        self.move = plan.move
+        self._sites = sites
+        self._gateway = sites.context.gateway
+        self._plan = plan
+        self._rest = rest
+        self._fence: ExitStack | None = None
+        """What is held for HOME's."""
+        self._fenced_at = 0.0
+        self._rounds = 0
+        """Of fences, in vain."""
+
+    def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
+        """Ask what rules ask, to their end. Raises errors.Error."""
+        try:
+            return carry_out(rules, self._ask)
+        finally:
+            self._let_go()
+
+    def fill(self) -> None:
+        """Copy the rows that are there, from where the task has come to. Raises errors.Error."""
+        plan, progress = self._plan, self.task.progress
+        parts = [
+            (site, leg, shard)
+            for leg in range(len(plan.blueprints))
+            for site in self.move.sources
+            for shard, stays in enumerate(plan.route(site).stays)
+            if stays is None or stays in plan.route(site).trimmed
+        ]
+        begun_at = saved_at = time.monotonic()
+        rows_before = progress.rows_done
+        while progress.part < len(parts):
+            with self.throttled():
+                progress = self._fill_piece(parts[progress.part :], progress)
+            if (now := time.monotonic()) > saved_at + _SAVE_S:
+                rate = (progress.rows_done - rows_before) / (now - begun_at)
+                self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
+                saved_at = now
+        for target in self.move.targets:
+            with self.throttled():
+                self._sites.ask(target, "checkpoint")
+        rate = (progress.rows_done - rows_before) / max(time.monotonic() - begun_at, 1e-3)
+        self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=Trouble())
+
+    @contextmanager
+    def throttled(self) -> Iterator[None]:
+        """Rest behind some work, if others need the nodes. Raises SteeredError."""
+        begun_at, worked_s = time.monotonic(), self._sites.worked_s
+        yield
+        due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
+        self._rest(due_at - time.monotonic() if self._sites.are_needed else 0.0)
+
+    def change(self, **fields: Any) -> None:
+        """Have the catalog say something else of the task. Raises errors.Error."""
+        self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
+
+    def _fill_piece(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
+        """parts: (site, leg, shard) of those that are left."""
+        site, leg, _ = parts[0]
+        shards = [shard for *where, shard in parts if where == [site, leg]]
+        at = (progress.part, progress.row, progress.end)
+        (part, row, end), pieces = self._sites.ask(site, "fill", leg, shards, at, self.move.piece_rows)
+        for target in self.move.targets:
+            if mine := self._for(target, pieces):
+                self._sites.ask(target, "add", mine)
+        done = progress.rows_done + sum(Piece(*piece).rows for piece in pieces)
+        return replace(progress, rows_done=done, part=part, row=row, end=end)
+
+    def _for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
+        """Those that are for a site, each with the number of its shard there as its cell."""
+        if site == HOME or self._plan.target.tables[0].is_reference:
+            return list(pieces)
+        shards = self._plan.strategy_in_groups(0).shard_count
+        first = layouts.groups_in(self._plan.target).index(site) * shards
+        mine = (piece for piece in map(Piece._make, pieces) if first <= piece.cell < first + shards)
+        return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
+
+    def _of(self, site: str, scope: steps.Scope) -> steps.Scope:
+        """A scope with only those keys that a source can have: one that has none need not be asked behind a fence."""
+        if site == HOME or scope.keys is None:
+            return scope
+        source = self._plan.source
+        table = source.tables[self._plan.families[scope.family][0]]
+        parts = {part for part, group in enumerate(source.groups) if group == site}
+        return replace(scope, keys=keys.in_shards(table, scope.keys, parts))
+
+    def _ask(self, wanted: steps.Ask) -> object:
+        ask = self._sites.ask
+        if self._fence is None and not isinstance(wanted, steps.Claim | steps.Unfence):
+            self._rest(0.0)
+        match wanted:
+            case steps.Claim(site):
+                ask(site, "claim", self._plan.route(site).packed())
+            case steps.Take(site):
+                taken = ask(site, "take").items()
+                return {family: None if some is None else frozenset(some) for family, some in taken}
+            case steps.Compare(scope, bits):
+                return differing(self._sites, self._plan, _plain(scope), bits)
+            case steps.Read(site, scope, most_rows):
+                own = self._of(site, scope)
+                return [] if own.keys == () else ask(site, "read", _plain(own), most_rows)
+            case steps.Write(site, scope, pieces):
+                ask(site, "write", _plain(scope), self._for(site, pieces))
+            case steps.Fence(site):
+                return self._has_fenced(site)
+            case steps.Unfence(site):
+                try:
+                    ask(site, "unfence")
+                finally:
+                    if site == HOME:
+                        self._let_go()
+            case steps.Decide():
+                self.task = cutover.decide(self._sites, self.task, self._plan)
+                waited_s = time.monotonic() - self._fenced_at
+                tasks.log.info(
+                    "task %d switched to the new layout %.3f s after blocking writes",
+                    self.task.number,
+                    waited_s,
+                )
+            case _:
+                self._back_off()
+        return None
+
+    def _has_fenced(self, site: str) -> bool:
+        timeout_s = min(FENCE_S * 2 ** (self._rounds // _PATIENT_ROUNDS), _FENCE_MAX_S)
+        in_the_way = (
+            self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
+        )
+        if in_the_way:
+            self._rounds += 1
+            if site == HOME:
+                self._sites.ask(HOME, "unfence")
+            if self._rounds % _PATIENT_ROUNDS == 3:
+                where = "" if site == HOME else f' in group "{site}"'
+                self.change(trouble=Trouble(f"{tasks.HELD_UP}{where}: {in_the_way}"))
+        return not in_the_way
+
+    def _fence_home(self, timeout_s: float) -> str:
+        """Gives who is in the way, or an empty text."""
+        cutover.check_definitions(self._sites, self.task, self._plan)
+        if self._rounds and self._plan.source.groups:
+            # A transaction that has changed one group and meets the fence of another would keep the first from being
+            # fenced. So let none begin, and those end that have.
+            self._sites.ask(HOME, "close")
+            time.sleep(_SPREAD_S)
+            for group in self.move.groups:
+                if in_the_way := self._sites.ask(group, "drain", timeout_s):
+                    return f'in group "{group}", {in_the_way}'
+        locks, session = (
+            self._gateway.transactions.locks,
+            self._sites.context.connections.transactions.session,
+        )
+        with ExitStack() as held:
+            held.enter_context(changing_catalog(self._gateway))  # First: an export has it for long.
+            if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
+                return "another task is switching"
+            if self._gateway.catalog.uncommitted is not None:
+                return "a transaction has uncommitted DDL"
+            self._fenced_at = time.monotonic()
+            try:
+                locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
+            except LockTimeoutError as error:
+                return error.detail or error.message
+            held.callback(locks.release, session, CATALOG)
+            self._fence = held.pop_all()
+        return ""
+
+    def _let_go(self) -> None:
+        fence, self._fence = self._fence, None
+        if fence is not None:
+            fence.close()
+
+    def _back_off(self) -> None:
+        self._rest(min(0.2 * (1 + self._rounds), 5.0))
+
+
+def _plain(scope: steps.Scope) -> tuple[Any, ...]:
+    return scope.family, scope.keys, scope.bits, scope.hashes

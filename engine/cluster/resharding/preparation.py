@@ -1,0 +1,168 @@
+"""The first stage of a task: it is planned, and its sites make their shadows; and the last, in which they drop them.
+
+Co-located tables have the same files. Where the files that a table is to have are those that it has now, its shadow
+cannot be there: it makes a detour by others.
+Leaves to others: what is kept (`planning.py`), files (`site/shadows.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.codec import table_to_json
+from ...catalog.colocation import are_alike
+from ...catalog.definition import placements_for
+from ...catalog.model import KeyKind
+from ...catalog.resharding import Layout, Stage, Task, Trouble
+from ...commands.ddl.local_keys import without_local_keys
+from ...commands.ddl.user_types import written_out
+from ...errors import Error, NotSupportedError
+from ...transactions.distributed.steps import HOME
+from ...types import quote_identifier
+from ..distributed.connections.step_requests import DECISIONS
+from ..distributed.ddl.macros import share_macros
+from . import layouts, planning, tasks
+
+if TYPE_CHECKING:
+    from ...catalog.model import Catalog, Table
+    from .planning import Plan
+    from .sites import Sites
+
+
+def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
+    """The plan by which tables get a layout; and whether that is only a detour on the way. Raises errors.Error."""
+    catalog = sites.context.gateway.catalog
+    source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
+    _check_keys(source, wanted)
+    layouts.check_unlinked(sites.context.gateway, source)
+    target = _beside_twin(catalog, wanted)
+    # A shard that is kept has one side, and one definition.
+    may_keep = not (reversible_s or wanted.is_bare or wanted.is_rewrite)
+    plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
+    first, files = source.tables[0], target.tables[0].placements
+    needed = {file for shard, file in enumerate(files) if all(one.new != shard for one in plan.kept)}
+    if not files or source.groups or not (first.is_reference or needed & set(first.placements)):
+        return plan, False
+    if first.is_reference:
+        detour = _placed(target, ())
+    else:
+        avoided = {*files, *first.placements, *catalog.hiding_files}
+        detour = _placed(source, placements_for(first.strategy, avoided=avoided))
+    return replace(plan, target=detour, kept=()), True
+
+
+def prepare(sites: Sites, task: Task) -> None:
+    """Take a task from PLANNING to COPYING. Raises errors.Error."""
+    gateway = sites.context.gateway
+    drop(sites, task)
+    plan, is_detour = planned(sites, task.wanted, task.reversible_s)
+    task = tasks.update(gateway, task, lambda now: replace(now, groups=plan.groups))
+    sites.epoch = tasks.next_epoch(gateway)
+    for site in (HOME, *plan.groups):
+        if task.wanted.is_rewrite:
+            sites.ask(site, "legacy", ())  # A new primary may not know yet that all nodes are upgraded.
+        _make(sites, site, plan)
+    tasks.update(
+        gateway,
+        task,
+        lambda now: replace(
+            now,
+            stage=Stage.COPYING,
+            target=plan.target,
+            kept=plan.kept,
+            definitions=plan.definitions,
+            is_detour=is_detour,
+            progress=plan.progress,
+            trouble=Trouble(),
+        ),
+    )
+
+
+def drop(sites: Sites, task: Task) -> None:
+    """Have no site keep anything for a task. Raises errors.Error; those that can be reached have done it then."""
+    gateway = sites.context.gateway
+    if not task.groups and gateway.catalog.resharding.shadow(task.number) is None:
+        return
+    sites.epoch = tasks.next_epoch(gateway)
+    failure = None
+    for site in (HOME, *task.groups):
+        try:
+            sites.ask(site, "drop")
+        except Error as error:
+            if error.sqlstate != "42704":  # The group itself is gone.
+                failure = failure or error
+    if failure is not None:
+        raise failure
+
+
+def _make(sites: Sites, site: str, plan: Plan) -> None:
+    gateway, target = sites.context.gateway, plan.target
+    tables: list[Table] = []
+    blueprints, kept = plan.shadows, {one.new: one.old for one in plan.kept}
+    if site == HOME and not target.groups:
+        tables = [_at_home(plan, number) for number in range(len(blueprints))]
+    elif site in plan.targets:
+        kept = {}
+        tables = [_in_group(plan, number) for number in range(len(blueprints))]
+        blueprints = tuple(
+            replace(one, columns_sql=written_out(gateway, one.columns_sql, is_columns=True))
+            for one in blueprints
+        )
+        schemas = (f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}" for table in tables)
+        for sql in (DECISIONS, *dict.fromkeys(schemas)):
+            sites.execute(site, sql).close()
+        share_macros(
+            sites.context, [site], ";".join(sql for one in blueprints for sql in one.statements("main"))
+        )
+    names = tuple(table.key for table in plan.source.tables)
+    if site in target.groups and not tables:
+        sites.ask(site, "keep", names)
+    else:
+        made = [table_to_json(table) for table in tables]
+        sites.ask(site, "make", names, made, kept, [one.packed() for one in blueprints], site != HOME)
+
+
+def _in_group(plan: Plan, number: int) -> Table:
+    table = plan.shadows[number].table
+    if not plan.source.groups:  # The keys that span shards stay in the metadata group's catalog.
+        is_kept = any(key.kind is KeyKind.PRIMARY for key in table.unique_keys)
+        table = replace(
+            table, foreign_keys=(), unique_keys=(), primary_key=() if is_kept else table.primary_key
+        )
+    return replace(table, strategy=plan.strategy_in_groups(number), placements=(), is_pinned=False)
+
+
+def _at_home(plan: Plan, number: int) -> Table:
+    wanted, there = plan.target.tables[number], plan.shadows[number].table
+    return replace(
+        without_local_keys(plan.source.tables[number]),
+        strategy=wanted.strategy,
+        placements=wanted.placements,
+        is_pinned=wanted.is_pinned,
+        primary_key=() if plan.target.is_bare else plan.source.tables[number].primary_key,
+        replication=there.replication,
+        constraint_names=there.constraint_names,
+    )
+
+
+def _beside_twin(catalog: Catalog, wanted: Layout) -> Layout:
+    """A layout of the home database with the files of a table that has its strategy, if there is one."""
+    first, names = wanted.tables[0], {table.key for table in wanted.tables}
+    if wanted.groups or first.placements or not first.shard_key:
+        return wanted
+    others = (table for table in catalog.ready_tables() if table.key not in names)
+    twin = next((table for table in others if are_alike(table.strategy, first.strategy)), None)
+    return wanted if twin is None else _placed(wanted, twin.placements)
+
+
+def _placed(layout: Layout, files: tuple[int, ...]) -> Layout:
+    return replace(layout, tables=tuple(replace(table, placements=files) for table in layout.tables))
+
+
+def _check_keys(source: Layout, wanted: Layout) -> None:
+    """Raise NotSupportedError if a table was given other columns since its task was entered."""
+    for table, then in zip(source.tables, wanted.tables, strict=True):
+        columns = {(column.name, column.type) for column in table.columns}
+        if not columns >= {(column.name, column.type) for column in then.strategy.key}:
+            raise NotSupportedError(f'the columns of the new shard key of "{table.name}" have changed')

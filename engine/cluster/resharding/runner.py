@@ -1,0 +1,230 @@
+"""The threads that see tasks through, one for each, in the process that is the primary of the home database.
+
+All that a task must remember is in the catalog, so whoever is the primary next goes on with it. One task copies at a
+time, the oldest first; but CREATE OR REPLACE waits for no other table, as with any other query.
+Promises: a task ends, unless a group that it needs stays away or somebody pauses it. An error that will not pass ends
+it with its tables as they were.
+Leaves to others: each stage (`preparation.py`, `mover.py`, `cutover.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, cast
+
+from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, Trouble
+from ...errors import Error, InternalError, NoShardError
+from ...gateway.services.sessions import Client
+from ...threads import join_canceling, start_thread
+from . import cutover, layouts, planning, preparation, tasks
+from .mover import Mover
+from .protocol import rules
+from .site.routes import is_outdated
+from .sites import Sites
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_LOOK_S = 0.02
+_FOLLOW_S = 1.0
+"""How often the old side catches up while a task can be reversed."""
+_PASSING = ("08", "40", "55", "57")
+"""Classes of errors that come of other nodes and sessions."""
+_TRIES = 5
+"""So often in a row any other error ends an attempt before it ends the task."""
+
+
+class Runners:
+    """Those of one database. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._threads: dict[int, tuple[threading.Thread, _Runner]] = {}
+        self._lock = threading.Lock()
+        self._closing = threading.Event()
+        gateway.close_tasks = self.close
+
+    def wake(self) -> None:
+        """Have a thread for each task that is unfinished, if this is the primary. Raises errors.Error."""
+        with self._lock:
+            if self._closing.is_set() or not self._gateway.makes_changes:
+                return
+            self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
+            for task in self._gateway.catalog.resharding.unfinished:
+                if task.number not in self._threads:
+                    runner = _Runner(self._gateway, task.number, self._closing)
+                    thread = start_thread(runner.run, name=f"duckraft-task-{task.number}", daemon=True)
+                    self._threads[task.number] = thread, runner
+
+    def close(self) -> None:
+        """End them; their tasks stay as they are."""
+        with self._lock:
+            self._closing.set()
+        for thread, runner in self._threads.values():
+            join_canceling(thread, runner.cancel)
+
+
+class _Runner:
+    def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
+        if gateway.open_session is None:
+            raise InternalError("cannot open a session for a resharding task")
+        self._gateway = gateway
+        self._number = number
+        self._closing = closing
+        self._failures = 0
+        """Attempts in a row that have ended with an error; `_faults`: those of them with one that may not pass."""
+        self._faults = 0
+        # As another node's, its statements are sent nowhere else.
+        node = "" if gateway.cluster is None else gateway.cluster.node
+        self._session = cast("Any", gateway.open_session(Client(node=node, application="task")))
+        self._sites = Sites(self._session.context, self._session.execute, number)
+
+    def cancel(self) -> None:
+        """Stop what it runs. Any thread may call it."""
+        self._session.cancel()
+
+    def run(self) -> None:
+        with self._session:
+            while (task := self._task()) is not None:
+                try:
+                    self._session.resume()  # Some steps use its connections without a statement.
+                    self._take_on(task)
+                    self._failures = self._faults = 0
+                except tasks.SteeredError:
+                    continue
+                except Error as error:
+                    self._recover(error)
+                except Exception as error:  # A fault of ours must end the task, not leave its fences.
+                    tasks.log.exception("task %d", task.number)
+                    self._recover(InternalError(repr(error)))
+
+    def _recover(self, error: Error) -> None:
+        """Note what has ended an attempt, and wait before the next."""
+        if self._task() is not None:
+            tasks.log.info("task %d: %s", self._number, error.message)
+            with suppress(Error):
+                self._after(error)
+            self._closing.wait(min(0.05 * 2**self._failures, 2.0))
+            self._failures = min(self._failures + 1, 2 * _TRIES)
+
+    def _task(self) -> Task | None:
+        """It as it is now; None if this thread has nothing to do for it any more."""
+        task = self._gateway.catalog.resharding.task(self._number)
+        is_ours = not self._closing.is_set() and self._gateway.makes_changes
+        return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
+
+    def _take_on(self, task: Task) -> None:
+        match task.stage:
+            case Stage.PLANNING if task.is_paused or self._has_to_queue(task):
+                self._closing.wait(_LOOK_S)
+            case Stage.PLANNING:
+                preparation.prepare(self._sites, task)
+            case Stage.SWITCHING:
+                cutover.finish(self._sites, task)
+            case Stage.CLEANING:
+                preparation.drop(self._sites, task)
+                tasks.update(self._gateway, task, _cleaned)
+            case Stage.REVERSIBLE if _has_expired(task):
+                tasks.update(self._gateway, task, _expired)
+            case _:
+                self._attempt(task)
+
+    def _has_to_queue(self, task: Task) -> bool:
+        return any(
+            other.number < task.number
+            and (
+                (other.stage in UNDECIDED and not other.is_paused and not task.wanted.is_bare)
+                or not set(other.names).isdisjoint(task.names)
+            )
+            for other in self._gateway.catalog.resharding.unfinished
+        )
+
+    def _attempt(self, task: Task) -> None:
+        """Copy, follow and switch; or keep the old side up to date, and switch back if that is asked for."""
+        sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
+        sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
+        source = layouts.layout_of(self._gateway.catalog, task.names)
+        plan = planning.described(sites, source, task.target)
+        plan = replace(plan, kept=() if is_back else task.kept, progress=task.progress)
+        mover: Mover = Mover(sites, task, plan, lambda duration_s: self._rest(mover.task, duration_s))
+        mover.carry_out(rules.claim(mover.move))  # Also for one that is paused: it may have left fences.
+        while self._rest(task, 0.0, may_be_paused=True).is_paused:
+            self._closing.wait(10 * _LOOK_S)
+        cutover.check_definitions(sites, task, plan)
+        if task.stage is Stage.COPYING:
+            mover.fill()
+        elif is_back:
+            # A program that has opened the database for one statement is gone by then.
+            self._idle(mover, _FOLLOW_S)
+        mover.carry_out(rules.catch_up(mover.move))
+        while is_back and not self._idle(mover, _FOLLOW_S):
+            cutover.check_definitions(sites, task, plan)
+            with mover.throttled():
+                mover.carry_out(rules.follow(mover.move))
+            self._failures = self._faults = 0
+        mover.carry_out(rules.switch(mover.move))
+
+    def _idle(self, mover: Mover, duration_s: float) -> bool:
+        """Wait, unless the task is to be reversed; whether it is."""
+        ends_at = time.monotonic() + duration_s
+        while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:
+            self._closing.wait(5 * _LOOK_S)
+        mover.task = now
+        return now.is_reversing
+
+    def _rest(self, task: Task, duration_s: float, *, may_be_paused: bool = False) -> Task:
+        """Wait, and give the task as it is then. Raises SteeredError as soon as it is to do something else."""
+        ends_at = time.monotonic() + duration_s
+        while True:
+            now = self._task()
+            if now is None or now.stage is not task.stage or now.is_reversing < task.is_reversing:
+                raise tasks.SteeredError
+            if (now.is_paused and not may_be_paused) or _has_expired(now):
+                raise tasks.SteeredError
+            if time.monotonic() >= ends_at or now.is_reversing > task.is_reversing:
+                return now
+            self._closing.wait(min(5 * _LOOK_S, ends_at - time.monotonic()))
+
+    def _after(self, error: Error) -> None:
+        """An attempt has failed. Raises errors.Error."""
+        task = self._task()
+        if task is None:
+            return
+        trouble = Trouble(error.message, error.sqlstate, error.hint or "")
+        is_certain = error.sqlstate in (NoShardError.sqlstate, "0A000")
+        will_pass = error.sqlstate.startswith(_PASSING)
+        if not will_pass:
+            self._faults += 1
+            will_pass = self._faults <= _TRIES and not is_certain
+        changes: dict[str, Any] = {"trouble": Trouble(error.message)}
+        if task.stage in UNDECIDED and is_outdated(error):
+            changes = {"stage": Stage.PLANNING}
+        elif task.stage in UNDECIDED and not will_pass:
+            changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
+        elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate in ("42P01", "0A000")):
+            gone = Trouble("the old layout was discarded because of a schema change", "55000")
+            changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
+        elif task.stage is Stage.REVERSIBLE and not will_pass:
+            changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}
+        tasks.update(self._gateway, task, lambda now: replace(now, **changes))
+
+
+def _has_expired(task: Task) -> bool:
+    is_waiting = task.stage is Stage.REVERSIBLE and not task.is_reversing
+    return is_waiting and time.time() > task.switched_at + task.reversible_s
+
+
+def _expired(task: Task) -> Task:
+    return task if task.is_reversing else replace(task, stage=Stage.CLEANING)
+
+
+def _cleaned(task: Task) -> Task:
+    """Behind a detour it begins anew."""
+    task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
+    if task.outcome is Outcome.OPEN:
+        return replace(task, stage=Stage.PLANNING)
+    trouble = task.trouble if task.trouble.sqlstate else Trouble()
+    return replace(task, stage=Stage.ENDED, wanted=Layout(), trouble=trouble, is_paused=False)

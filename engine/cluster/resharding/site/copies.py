@@ -1,0 +1,301 @@
+"""Rows are read from the tables of a database, and written into its shadows, each in pieces for one cell.
+
+Promises: a piece has every value as it was. What is written goes into the log as values and no hash of DuckDB's, which
+another version might work out otherwise.
+Leaves to others: which rows (`routes.py`), whether the one who asks may (`requests.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ....executor.dml.job import SHARD
+from ....executor.dml.scatter import scatter
+from ....gateway.connections.table_locks import Uses
+from ....gateway.shards.names import shard_table, table_on
+from ....storage import duck, settings
+from ....storage.operations import Operation
+from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
+from ....transactions.prepared import ON_MOST_NODES
+from ....types import quote_identifier
+from ..protocol.steps import Scope
+from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, outdated, placeless
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    import pyarrow as pa
+
+    from ....catalog.model import Table
+    from ....executor.context import Context
+    from ....transactions.writer import ShardWriter
+
+_BATCH_ROWS = 122_880
+
+
+class Piece(NamedTuple):
+    """Rows of the table of a leg that have one cell. format, data: as in `Rows`."""
+
+    leg: int
+    cell: int
+    rows: int
+    format: Any
+    data: bytes
+
+
+class Cursor(NamedTuple):
+    """Where a copy goes on. part: counts the shards that are done. row: the number of the next one in its shard. end:
+    that at which the rows end that it had at first; -1 if it has not been looked at.
+    """
+
+    part: int
+    row: int
+    end: int
+
+
+class Copies:
+    """For one request. live, shadows: by leg; none if they are elsewhere. files: by shard of the shadows, the file of
+    each that is not kept. check: raises unless these are still so.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        route: Route,
+        live: Sequence[Table],
+        shadows: Sequence[Table],
+        files: Mapping[int, int],
+        check: Callable[[], object],
+    ) -> None:
+        self._context = context
+        self._route = route
+        self._live = live
+        self._shadows = shadows
+        self._files = files
+        self._check = check
+
+    def fill(self, number: int, shards: Sequence[int], at: Cursor, rows: int) -> tuple[Cursor, list[Piece]]:
+        """Some rows of shards, from a place in the first on, and where the next ones begin.
+
+        Small shards go together: what a piece costs is mostly by the files that it is for. A checkpoint may give rows
+        other numbers: some are missed then.
+        """
+        leg, (part, row, end) = self._route.legs[number], at
+        has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
+        counted = "coalesce(system.main.max(rowid) + 1, 0)" if has_numbers else "count(*)"
+        sources = []
+        with self._reading() as connection:
+            for shard in shards:
+                name = shard_table(self._live[number], shard)
+                if end < 0:
+                    end = duck.rows(connection, f"SELECT {counted} FROM {name}")[0][0]
+                last = min(row + rows, end)
+                if has_numbers:
+                    sources.append((shard, name, f"rowid >= {row} AND rowid < {last}"))
+                else:
+                    sources.append((shard, f"(FROM {name} LIMIT {last - row} OFFSET {row})", "true"))
+                rows -= last - row
+                part, row, end = (part, last, end) if last < end else (part + 1, 0, -1)
+                if not rows:
+                    break
+            pieces = self._pieces(connection, number, self._travelling(leg, sources, "true"))
+        return Cursor(part, row, end), pieces
+
+    def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
+        """As `steps.Read`."""
+        pieces: list[Piece] = []
+        limit = "" if most_rows is None else f" LIMIT {most_rows + 1}"
+        with self._reading() as connection:
+            for number in self._route.families[scope.family]:
+                leg, table = self._route.legs[number], self._live[number]
+                routed = leg.routed(scope, table.strategy)
+                wheres = dict.fromkeys(range(len(table.placements)), "true") if routed is None else routed
+                sources = [(shard, shard_table(table, shard), where) for shard, where in wheres.items()]
+                if sources:
+                    rows = self._travelling(leg, sources, leg.within(scope) if routed is None else "true")
+                    pieces += self._pieces(connection, number, rows + limit)
+        return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
+
+    def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
+        """Arrow streams of (bucket, rows, digest) for the rows that travel, or for those that have arrived."""
+        selects = []
+        for number in self._route.families[scope.family]:
+            leg = self._route.legs[number]
+            if of_shadows:
+                rows = self._arrived(leg, scope)
+            else:
+                table = self._live[number]
+                sources = [
+                    (shard, shard_table(table, shard), "true") for shard in range(len(table.placements))
+                ]
+                rows = self._travelling(leg, sources, leg.within(scope))
+            selects.append(f"SELECT {leg.bucket_sql(bits)} AS bucket, {leg.digest_sql} AS digest {rows}")
+        total = f"(system.main.sum(digest) & {(1 << 64) - 1})::UBIGINT"
+        query = f"SELECT bucket, count(*) AS rows, {total} AS digest FROM ({' UNION ALL '.join(selects)}) GROUP BY 1"
+        with self._reading() as connection:
+            return [one.data for one in rows_of(connection, query, ())]
+
+    def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
+        """Put pieces in the place of the rows of a scope, or for None beside what is there. Their cells are shards."""
+        legs = () if scope is None else self._route.families[scope.family]
+        if scope is not None and len(legs) == 1:
+            self._commit(self._deletes(legs[0], scope), pieces)
+            return
+        # DuckDB checks a foreign key against what was there when the transaction began.
+        for number in reversed(legs):
+            if scope is not None:
+                self._commit(self._deletes(number, scope), ())
+        for number in sorted({piece.leg for piece in pieces}):
+            self._commit([], [piece for piece in pieces if piece.leg == number])
+
+    def _travelling(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
+        """FROM and WHERE for the rows that travel. sources: (shard, what is read of it, a condition for it alone).
+
+        All else stands there once: DuckDB's parser would take longer than the query.
+        """
+        is_dealt = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
+        listed = _listed(leg) + ", rowid" * is_dealt
+        selects = (
+            f"SELECT {listed}, {self._route.stays_sql(shard)} FROM {name} WHERE {own}"
+            for shard, name, own in sources
+        )
+        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
+
+    def _arrived(self, leg: Leg, scope: Scope) -> str:
+        """The same for the rows of a scope in a shadow, with the number of their file."""
+        selects = (
+            f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
+        )
+        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
+
+    def _pieces(self, connection: duck.Connection, number: int, rows: str) -> list[Piece]:
+        """rows: as `_travelling` gives them. Raises errors.Error for one that cannot travel."""
+        leg = self._route.legs[number]
+        query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
+        pieces: list[Piece] = []
+        types = [column.type for column in leg.columns(leg.stored)]
+        if not arrow_carries(types):
+            for cell, count in duck.rows(connection, f"SELECT {SHARD}, count(*) FROM ({query}) GROUP BY 1"):
+                _check_cell(leg, cell)
+                some = f"SELECT {_listed(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
+                files = rows_of(connection, some, types, whole=True)
+                pieces += [Piece(number, cell, count, one.format, one.data) for one in files]
+            return pieces
+        by_cell = _by_cell(connection, query)
+        _check_cell(leg, min(by_cell, default=0))
+        return [
+            Piece(number, cell, sum(map(len, batches)), "arrow", arrow_rows(batches).data)
+            for cell, batches in by_cell.items()
+        ]
+
+    def _deletes(self, number: int, scope: Scope) -> list[tuple[int, Operation]]:
+        """What takes the rows of a scope out of a shadow, by file; nothing for those that have none."""
+        leg = self._route.legs[number]
+        routed = leg.routed(scope, self._shadows[number].strategy)
+        if routed is not None:
+            files = {self._files[shard]: where for shard, where in routed.items() if shard in self._files}
+            return [
+                (file, Operation(f"DELETE FROM {_on(file, leg)} WHERE {where}"))
+                for file, where in files.items()
+            ]
+        names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
+        pairs = list(zip(leg.identity_sql, names, strict=True))
+        # By `=` DuckDB leaves out the parts of a table that have none of the values.
+        equals = "=" if set(leg.identity) <= set(leg.table.primary_key) else "IS NOT DISTINCT FROM"
+        same = " AND ".join(f"{value} {equals} {name}" for value, name in pairs)
+        listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
+        with self._reading() as connection:
+            found = _by_cell(connection, f"SELECT DISTINCT {listed}, {SHARD} {self._arrived(leg, scope)}")
+        return [
+            (
+                file,
+                Operation(
+                    f"DELETE FROM {_on(file, leg)} USING {ROWS_NAME} WHERE {same}", rows=arrow_rows(batches)
+                ),
+            )
+            for file, batches in found.items()
+        ]
+
+    def _commit(self, deletes: list[tuple[int, Operation]], pieces: Sequence[Piece]) -> None:
+        operations = list(deletes)
+        for piece in pieces:
+            leg, file = self._route.legs[piece.leg], self._files[piece.cell]
+            sql = f"INSERT INTO {_on(file, leg)} ({_listed(leg)}) SELECT * FROM {ROWS_NAME}"
+            operations.append((file, Operation(sql, rows=Rows(piece.format, piece.data))))
+        if operations:
+            with writing(
+                self._context,
+                sorted({file for file, _ in operations}),
+                self._check,
+                [leg.table for leg in self._route.legs],
+            ) as writers:
+                run_on(self._context, writers, operations)
+
+    @contextmanager
+    def _reading(self) -> Iterator[duck.Connection]:
+        """A connection that sees all that is committed, as of one moment."""
+        with self._context.connections.reader(None) as connection:
+            settings.settle(connection)
+            # It has no views of texts and blobs, of which Arrow cannot pick rows inside of lists, structs or JSON.
+            duck.execute(connection, "SET SESSION arrow_output_version = '1.0'")
+            self._context.connections.snapshots.begin_snapshot(connection)
+            yield connection
+
+
+@contextmanager
+def writing(
+    context: Context,
+    files: Sequence[int],
+    check: Callable[[], object] | None = None,
+    tables: Sequence[Table] = (),
+) -> Iterator[dict[int, ShardWriter]]:
+    """Writers whose commit no failover loses. check: is called when no DDL can change `tables` any more."""
+    transactions = context.connections.transactions
+    with transactions.changing("") as transaction:
+        transaction.modes.add(ON_MOST_NODES)
+        transaction.is_counted = False
+        transaction.is_decided = True  # No query sees it, so none needs it to wait.
+        if check is not None:
+            transactions.lock_tables(lambda: Uses(read={table.key for table in tables}))
+            check()
+        with transactions.atomic(files) as writers:
+            yield writers
+
+
+def run_on(
+    context: Context, writers: Mapping[int, ShardWriter], operations: Sequence[tuple[int, Operation]]
+) -> None:
+    """Run operations, each in its file, as the log will. Raises errors.Error."""
+    deviating = context.connections.transactions.deviating()
+    for file, operation in operations:
+        writers[file].keyed.apply(operation, deviating)
+        writers[file].record(operation)
+
+
+def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.RecordBatch]]:
+    """The rows of a query by the number in its last column, without that. Raises errors.Error."""
+    found: dict[int, list[pa.RecordBatch]] = {}
+    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
+        if batch.num_rows:
+            cells = batch.column(batch.num_columns - 1).to_numpy()
+            first, rows = int(cells.min()), batch.select(range(batch.num_columns - 1))
+            for cell, part in scatter(rows, cells - first, int(cells.max()) - first + 1):
+                found.setdefault(first + cell, []).append(without_views(part.gathered()))
+    return found
+
+
+def _check_cell(leg: Leg, cell: int) -> None:
+    if cell == KEPT_PLACE:
+        raise outdated("found rows to move that were expected to stay in place")
+    if cell == NO_PLACE:
+        raise placeless(leg.table)
+
+
+def _on(file: int, leg: Leg) -> str:
+    return table_on(file, leg.table.schema, leg.table.name)
+
+
+def _listed(leg: Leg) -> str:
+    return ", ".join(map(quote_identifier, leg.stored))

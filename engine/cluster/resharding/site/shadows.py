@@ -1,0 +1,193 @@
+"""Shadows are made, take the place of their tables, and are dropped.
+
+A shadow has its table's name, in other files. So its indexes keep their names, its foreign keys find their parents, and
+the switch renames nothing: it is one change of the catalog.
+Promises: the catalog names a shadow before any file has it, and until none has. No file of a table that is in use is
+ever dropped here. All functions can be called again after an error, or a crash.
+Leaves to others: who may ask for it (`requests.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ....catalog.definition import placements_for
+from ....catalog.model import REFERENCE_SHARD, Catalog, Table
+from ....catalog.resharding import Resharding, Shadow
+from ....errors import Error
+from ....gateway import table_format
+from ....gateway.names import full_type_names
+from ....gateway.shards.names import schema_on, table_on
+from ....parser.sequences import in_groups, on_shards
+from ....storage.operations import Operation
+from .copies import run_on, writing
+
+if TYPE_CHECKING:
+    from ....commands.ddl.blueprints import Blueprint
+    from ....executor.context import Context
+    from ....gateway.gateway import Gateway
+
+
+@contextmanager
+def changing_catalog(gateway: Gateway) -> Iterator[None]:
+    """While the catalog changes and no rows do, so that statistics stay."""
+    with gateway.write_lock, gateway.versions.changing(()):
+        yield
+
+
+def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None:
+    """Change what the catalog has of tasks and shadows. amended: may raise. Raises errors.Error."""
+    with changing_catalog(gateway):
+        after = amended(gateway.catalog.resharding)
+        if after != gateway.catalog.resharding:
+            gateway.catalogs.publish(gateway.catalog.with_resharding(after))
+
+
+def live_tables(catalog: Catalog, shadow: Shadow) -> list[Table]:
+    """The tables of a task that this database has in use: all, or none."""
+    return [table for name in shadow.names if (table := catalog.table(*name)) is not None]
+
+
+def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
+    """By shard of a shadow, its file, but for those that its table has."""
+    live = catalog.tables.get(table.key)
+    return {
+        shard: file
+        for shard, file in enumerate(table.placements)
+        if live is None or file not in live.placements
+    }
+
+
+def placed(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -> tuple[int, ...]:
+    """The files for shadows that have none yet. kept: by shard of theirs, that of the tables whose file it keeps."""
+    strategy = tables[0].strategy
+    live = [found for table in tables if (found := catalog.tables.get(table.key)) is not None]
+    taken = {file for table in live for file in table.placements} | catalog.hiding_files
+    if any(table.is_reference for table in live):
+        taken |= {0, *(file for table in catalog.tables.values() for file in table.placements)}
+        taken |= {
+            file for one in catalog.resharding.shadows for table in one.tables for file in table.placements
+        }
+    free = iter(placements_for(strategy, None if kept else catalog, avoided=taken))
+    return tuple(
+        live[0].placements[kept[shard]] if shard in kept else next(free)
+        for shard in range(strategy.shard_count)
+    )
+
+
+def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: bool) -> list[Blueprint]:
+    """Return the blueprints of new shadows, with bare shards where that is possible."""
+    parents = {(one.table.key[0], name) for one in declared for name in one.parents}
+
+    def is_bare(one: Blueprint) -> bool:
+        if keeps_shards:
+            return gateway.catalog.tables.get(one.table.key, one.table).has_bare_shards
+        # DuckDB's foreign keys need DuckDB's indexes.
+        return not (one.parents or one.table.key in parents) and table_format.allows_bare_shards(gateway)
+
+    return [one.for_bare_shards() if is_bare(one) else one for one in declared]
+
+
+def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, is_group: bool) -> None:
+    """Have the catalog name a shadow, and its files have it. The caller holds the write lock. Raises errors.Error."""
+    gateway = context.gateway
+    files = sorted(own_files(gateway.catalog, shadow.tables[0]).values()) if shadow.tables else []
+    for file in files:
+        gateway.shard_files.ensure([file])  # One at a time: a replica replays nothing while it makes them.
+    amend(gateway, lambda resharding: resharding.with_shadow(shadow))
+    operations = []
+    for file in files:
+        for blueprint in blueprints:
+            schema = schema_on(file, blueprint.table.schema)
+            for sql in (f"CREATE SCHEMA IF NOT EXISTS {schema}", *blueprint.statements(schema)):
+                text = in_groups(sql) if is_group else full_type_names(gateway, on_shards(sql))
+                operations.append((file, Operation(text)))
+    with writing(context, files) as writers:
+        run_on(context, writers, operations)
+    gateway.expression_indexes.forget()
+
+
+def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -> Catalog:
+    """The catalog in which a shadow and its tables have changed places."""
+    before, live = catalog, live_tables(catalog, shadow)
+    resharding = catalog.resharding.with_shadow(
+        replace(shadow, tables=tuple(live), switch=switch, is_closed=is_closed)
+    )
+    for table in live:
+        catalog = catalog.without_table(table)
+    for table in shadow.tables:
+        # Global and foreign keys are in no blueprint, and may have changed since the shadow was made.
+        now = before.listed_table(*table.key) or table
+        keys = (*table.declared_local_keys, *now.declared_global_keys)
+        kept = replace(table, foreign_keys=now.foreign_keys, unique_keys=keys)
+        if now.declared_global_keys != table.declared_global_keys:
+            kept = replace(kept, primary_key=now.primary_key)
+        catalog = catalog.with_table(replace(kept, layout=resharding.layout))
+    return catalog.next_version().with_resharding(replace(resharding, switch=max(switch, resharding.switch)))
+
+
+def show(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
+    """Have the views be those of the catalog in force, which `swapped` has made. Raises errors.Error."""
+    after = gateway.catalog
+    for name in shadow.names:
+        if name in before.tables and name not in after.tables:
+            gateway.views.hide(before.tables[name])
+        if name in before.grouped and name not in after.grouped:
+            gateway.views.hide_over_groups(before.grouped[name])
+    gateway.views.show(*live_tables(after, shadow))
+    gateway.views.show_over_groups(after.grouped[name] for name in shadow.names if name in after.grouped)
+    gateway.expression_indexes.forget()
+
+
+def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
+    """Take away what must not be seen behind a switch, and open the tables. Raises errors.Error.
+
+    trims: shards that were kept, or None for all, each with the conditions for the rows that have left it, by table.
+    """
+    gateway = context.gateway
+    shadow = gateway.catalog.resharding.shadow(task)
+    if shadow is None:
+        return
+    live = live_tables(gateway.catalog, shadow)
+    for number, table in reversed(list(enumerate(live)) if trims else []):
+        deletes = [
+            (file, Operation(f"DELETE FROM {table_on(file, table.schema, table.name)} WHERE {left[number]}"))
+            for shard, left in trims
+            for file in (table.placements if shard is None else table.placements[shard : shard + 1])
+        ]
+        with writing(context, sorted(file for file, _ in deletes)) as writers:
+            run_on(context, writers, deletes)
+    with changing_catalog(gateway):
+        if live and live[0].placements == (REFERENCE_SHARD,):
+            _drop_files(context, shadow)  # On its shards the old side would come first in the search path.
+        catalog = gateway.catalog
+        resharding = catalog.resharding.with_shadow(replace(shadow, is_closed=False))
+        for table in live:
+            catalog = catalog.with_table(replace(table, layout=resharding.layout))
+        gateway.catalogs.publish(catalog.with_resharding(resharding))
+
+
+def drop(context: Context, task: int, epoch: int) -> None:
+    """Take a shadow away, if there is one, and its fence with it. Raises errors.Error."""
+    gateway = context.gateway
+    with changing_catalog(gateway):
+        shadow = gateway.catalog.resharding.shadow(task)
+        if shadow is not None:
+            _drop_files(context, shadow)
+        amend(gateway, lambda resharding: resharding.without_shadow(task, epoch))
+    used = {file for table in gateway.catalog.tables.values() for file in table.placements}
+    for file in {file for table in (shadow.tables if shadow else ()) for file in table.placements} - used:
+        with suppress(Error):  # Nothing else would write it, and give its room on the disk back.
+            gateway.transactions.stores[file].checkpoint()
+
+
+def _drop_files(context: Context, shadow: Shadow) -> None:
+    for table in reversed(shadow.tables):
+        files = sorted(own_files(context.gateway.catalog, table).values())
+        with writing(context, files) as writers:
+            for file, writer in writers.items():
+                writer.execute(f"DROP TABLE IF EXISTS {table_on(file, table.schema, table.name)}")
+    context.gateway.expression_indexes.forget()

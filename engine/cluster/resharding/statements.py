@@ -1,0 +1,284 @@
+"""The statements that give rows another place, and those that steer their tasks.
+
+One that waits does so on its client's node, by the catalog, and has the primary do all else as one with NOWAIT. So it
+outlasts a failover, as its task does.
+Promises: a statement that is cancelled, or loses its client, leaves its task at work. What cannot be is refused before
+there is a task, but for rows that have no place.
+Leaves to others: which layout is meant (`requested_layouts.py`), the work (`runner.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...admin.command import rows_result
+from ...admin.commands.resharding import COLUMNS
+from ...admin.system_tables.tasks import shown_names
+from ...catalog.resharding import Layout, Outcome, Progress, Stage, TableKey, Task
+from ...errors import (
+    Error,
+    NoShardError,
+    Notice,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+    QueryCanceledError,
+)
+from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
+from ...storage import interruption
+from ..forwarding.forwarding import catch_up
+from . import clauses, layouts, legacy_tables, planning, preparation, requested_layouts, tasks
+from .runner import Runners
+from .site.requests import serve
+from .site.shadows import changing_catalog
+from .sites import Sites
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+    from ...gateway.gateway import Gateway
+    from ...gateway.results.result import Result
+    from ...parser.statement import Statement
+    from ...types import Parameters, Row
+
+REVERSIBLE_MS = 3_600_000
+"""How long the old side of another key or strategy is kept, unless the statement says it."""
+_LOOK_S = 0.02
+_ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, "42": ProgrammingError}
+"""By the class of the SQLSTATE with which a task has failed."""
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run one whose `object_kind` is TASK. Raises errors.Error."""
+    request = parse_resharding(statement.text)
+    if request.verb is Verb.STEP:
+        return serve(context, parameters)
+    if parameters:
+        raise ProgrammingError(f"{request.verb} takes no parameters", sqlstate="42P02")
+    if context.connections.transactions.explicit is not None:
+        raise NotSupportedError(
+            f"{request.verb} cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first, or enable autocommit in the driver.",
+        )
+    context.wants_arrow = None
+    if request.waits:
+        rows = _wait(context, statement, request)
+    elif not request.is_check and context.connections.transactions.default_read_only:
+        raise OperationalError(f"cannot execute {request.verb} in a read-only transaction", sqlstate="25006")
+    elif request.verb in OF_TASKS:
+        tasks.steer(context.gateway, request.numbers[0], request.verb)
+        rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
+    else:
+        rows = _enter(context, request)
+    return rows_result(COLUMNS, rows, "ALTER TABLE" if request.verb in OF_ALTER else request.verb.value)
+
+
+def _enter(context: Context, request: Request) -> list[Row]:
+    """Enter the tasks that a statement asks for, or tell what they would do."""
+    gateway, rows = context.gateway, []
+    sites = Sites(context, context.run, 0)
+    for wanted in _wanted(sites, request):
+        current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
+        reversible_s = _reversible_s(sites, request, current, wanted)
+        if request.is_check:
+            progress = preparation.planned(sites, wanted, reversible_s)[0].progress
+            rows.append(
+                _told(
+                    None,
+                    [table.key for table in wanted.tables],
+                    layouts.clause(wanted),
+                    progress,
+                    planning.estimated_s(progress),
+                )
+            )
+        elif wanted.is_rewrite and wanted.tables[0].is_reference:
+            legacy_tables.rewrite_reference(sites, wanted)
+            rows.append(_told(None, [wanted.tables[0].key], layouts.clause(wanted), None, None))
+        else:
+            rows.append(_row(tasks.enter(gateway, wanted, reversible_s)))
+            _tell_left_behind(context, wanted)
+            gateway.shared(Runners).wake()
+    return rows
+
+
+def _wanted(sites: Sites, request: Request) -> list[Layout]:
+    """The layouts that a statement asks for, and that their tables do not have. Raises errors.Error."""
+    context, catalog = sites.context, sites.context.gateway.catalog
+    name = _find(context, request) if request.table else None
+    if request.table and name is None:
+        return []
+    if name is not None and not request.is_check:
+        tasks.check_idle(catalog.resharding, [name])
+    if request.verb is Verb.REWRITE:
+        return legacy_tables.legacy_layouts(sites, name)
+    if name is None or request.verb is Verb.REBALANCE:
+        return _rebalanced(sites, name)
+    wanted = requested_layouts.wanted_by(sites, request, name)
+    if not _is_so(context.gateway, wanted):
+        return [clauses.movable(sites, wanted)]
+    if request.is_new:
+        return []
+    if not request.is_check:
+        _pin(context.gateway, wanted)
+    context.notices.append(Notice(f'table "{name[1]}" already has this layout'))
+    return []
+
+
+def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
+    """Tables that cannot move, or are moving, keep no others from it."""
+    gateway, found = sites.context.gateway, []
+    for wanted in requested_layouts.rebalanced(sites, name):
+        try:
+            tasks.check_idle(gateway.catalog.resharding, [table.key for table in wanted.tables])
+            if not _is_so(gateway, wanted):
+                found.append(clauses.movable(sites, wanted))
+        except (NotSupportedError, OperationalError) as error:
+            if error.sqlstate not in ("0A000", "55006"):
+                raise
+            sites.context.notices.append(Notice(error.message, error.sqlstate, hint=error.hint))
+    return found
+
+
+def _is_so(gateway: Gateway, wanted: Layout) -> bool:
+    current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
+    return layouts.is_same(wanted, current) and not wanted.group_shards
+
+
+def _pin(gateway: Gateway, wanted: Layout) -> None:
+    """Have tables stay where they are, if an ON clause has said so."""
+    with changing_catalog(gateway):
+        catalog = gateway.catalog
+        for name in (table.key for table in wanted.tables if table.is_pinned):
+            if (one := catalog.grouped.get(name)) is not None and not one.table.is_pinned:
+                catalog = catalog.with_grouped(replace(one, table=replace(one.table, is_pinned=True)))
+            elif (table := catalog.table(*name)) is not None and not table.is_pinned:
+                catalog = catalog.with_table(replace(table, is_pinned=True))
+        if catalog is not gateway.catalog:
+            gateway.catalogs.publish(catalog)
+
+
+def _find(context: Context, request: Request) -> TableKey | None:
+    """The table that a statement names; None if there is none, and need not be. Raises ProgrammingError."""
+    gateway, name = context.gateway, request.table
+    if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
+        raise ProgrammingError(
+            "cannot shard temporary tables or tables in attached databases",
+            sqlstate="42P16",
+        )
+    table = gateway.find_listed(name)
+    if table is None and not request.if_exists:
+        raise ProgrammingError(
+            f'''sharded table "{".".join(name)}" does not exist''',
+            sqlstate="42P01",
+            hint="Use SHOW TABLES to list the tables.",
+        )
+    return None if table is None else table.key
+
+
+def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layout) -> float:
+    """Raises NotSupportedError if a way back is asked for that cannot be kept."""
+    if wanted.is_bare:
+        return 0.0
+    if current.tables[0].is_reference or wanted.tables[0].is_reference:
+        if request.reversible_ms:
+            raise NotSupportedError(
+                "cannot keep the old layout of a reference table because it would hide the new one",
+                hint="Omit REVERSIBLE. To go back, run another ALTER TABLE.",
+            )
+        return 0.0
+    usual_ms = 0 if layouts.has_same_key(current, wanted) else REVERSIBLE_MS
+    asked_ms = usual_ms if request.reversible_ms is None else request.reversible_ms
+    if asked_ms and current.groups and not planning.described(sites, current, wanted).is_uniform:
+        why = (
+            f'cannot keep the old layout of table "{current.tables[0].name}" because its replication groups have '
+            "different numbers of shards"
+        )
+        hint = "Use ALTER TABLE … SHARDS n to give all groups the same number of shards."
+        if request.reversible_ms:
+            raise NotSupportedError(why, hint=hint)
+        sites.context.notices.append(Notice(why, hint=hint))
+        return 0.0
+    return asked_ms / 1000
+
+
+def _tell_left_behind(context: Context, wanted: Layout) -> None:
+    names = [table.key for table in wanted.tables]
+    left = [name for name in layouts.colocated_with(context.gateway.catalog, names[0]) if name not in names]
+    if left and not wanted.is_rewrite:
+        context.notices.append(
+            Notice(
+                f'table "{wanted.tables[0].name}" will no longer be co-located with {shown_names(left)}',
+                hint="Use CASCADE to reshard co-located tables together, or ALTER TABLE … COLOCATE WITH to "
+                "co-locate them again.",
+            )
+        )
+
+
+def _wait(context: Context, statement: Statement, request: Request) -> list[Row]:
+    if request.verb is Verb.WAIT:
+        catch_up(context)
+        told = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
+    else:
+        told = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()
+        if request.verb in (Verb.PAUSE, Verb.RESUME):
+            return told
+    return [
+        row if row[0] is None else _row(_checked(_settled(context.gateway, row[0]), request.verb))
+        for row in told
+    ]
+
+
+def _settled(gateway: Gateway, number: int) -> Task:
+    """A task when it has done what it was told. Raises QueryCanceledError."""
+    while True:
+        resharding = gateway.catalog.resharding
+        if any(known.number >= number for known in resharding.tasks):  # This node may be behind.
+            task = tasks.find(resharding, number)
+            if task.stage is Stage.ENDED or (task.stage is Stage.REVERSIBLE and not task.is_reversing):
+                return task
+        try:
+            interruption.go_on()
+        except QueryCanceledError as error:
+            error.hint = (
+                f"Task {number} is still running. Use WAIT FOR TASK {number} to wait for it, or CANCEL TASK "
+                f"{number} to cancel it."
+            )
+            raise
+        time.sleep(_LOOK_S)
+
+
+def _checked(task: Task, verb: Verb) -> Task:
+    """Raises errors.Error if a task has not come to what a statement has asked for."""
+    trouble = task.trouble
+    if task.outcome is Outcome.FAILED or (verb is Verb.REVERSE and task.outcome is not Outcome.REVERSED):
+        kind = _ERRORS.get(trouble.sqlstate[:2], OperationalError)
+        raise kind(
+            trouble.message or f"task {task.number} was interrupted by another request",
+            sqlstate=trouble.sqlstate or "57014",
+            hint=trouble.hint or None,
+            detail=f"Task {task.number} made no changes.",
+        )
+    if task.outcome is Outcome.CANCELLED and verb is not Verb.CANCEL:
+        raise QueryCanceledError(f"task {task.number} was canceled")
+    return task
+
+
+def _row(task: Task) -> Row:
+    has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
+    taken_s = round(task.switched_at - task.begun_at, 1) if has_switched else None
+    progress = None if task.stage is Stage.PLANNING else task.progress
+    return _told(task.number, task.names, task.clause, progress, taken_s)
+
+
+def _told(
+    number: int | None,
+    names: Sequence[TableKey],
+    clause: str,
+    progress: Progress | None,
+    taken_s: float | None,
+) -> Row:
+    figures = (None,) * 3 if progress is None else (progress.rows, progress.rows_moved, progress.bytes)
+    return (number, shown_names(names), clause, *figures, taken_s)

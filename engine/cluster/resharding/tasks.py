@@ -1,0 +1,145 @@
+"""Tasks in the home's catalog: how one is entered, and what those who steer it can have it do.
+
+Promises: every change is made on the catalog in force, under its lock, so that a task is never cancelled and decided.
+Leaves to others: doing the work (`runner.py`).
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.resharding import UNDECIDED, Layout, Outcome, Resharding, Stage, Task, Trouble
+from ...errors import OperationalError, ProgrammingError
+from ...parser.resharding import Verb
+from . import layouts
+from .site.shadows import amend
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+HELD_UP = "the switch waits for a transaction"
+"""How the trouble of a task begins whose fences were in vain."""
+
+log = logging.getLogger("duckraft.tasks")
+
+
+class SteeredError(OperationalError):
+    """A task is to do something else than it was doing."""
+
+    def __init__(self) -> None:
+        super().__init__("the task was interrupted by another request", sqlstate="57014")
+
+
+def find(resharding: Resharding, number: int) -> Task:
+    """The task of a number. Raises ProgrammingError (42704)."""
+    task = resharding.task(number)
+    if task is None:
+        raise ProgrammingError(
+            f"task {number} does not exist", sqlstate="42704", hint="Use SHOW TASKS to list the tasks."
+        )
+    return task
+
+
+def enter(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
+    """A new task. It confirms those that could still take its tables back. Raises errors.Error."""
+    names = tuple(table.key for table in wanted.tables)
+
+    def entered(resharding: Resharding) -> Resharding:
+        for other in resharding.unfinished:
+            if other.stage is Stage.REVERSIBLE and set(other.names) & set(names):
+                resharding = resharding.with_task(_confirmed(other))
+        number = 1 + max((task.number for task in resharding.tasks), default=0)
+        return resharding.with_task(
+            Task(number, names, layouts.clause(wanted), wanted, reversible_s, time.time())
+        )
+
+    with gateway.write_lock:
+        check_idle(gateway.catalog.resharding, names)
+        amend(gateway, entered)
+        return gateway.catalog.resharding.tasks[-1]
+
+
+def check_idle(resharding: Resharding, names: Collection[tuple[str, str]]) -> None:
+    """Raise OperationalError (55006) if one of these tables is about to get another layout."""
+    for task in resharding.unfinished:
+        name = next((name for name in task.names if name in names), None)
+        if name is not None and is_moving(task):
+            raise OperationalError(
+                f'table "{name[1]}" is being resharded by task {task.number}',
+                sqlstate="55006",
+                hint=f"Use WAIT FOR TASK {task.number} or CANCEL TASK {task.number}.",
+            )
+
+
+def is_moving(task: Task) -> bool:
+    """Whether the layout of its tables is still to change."""
+    return task.outcome is Outcome.OPEN or (task.is_reversing and task.outcome is Outcome.DONE)
+
+
+def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Task:
+    """Change a task that is still at the stage at which it was. Raises SteeredError if not, errors.Error."""
+
+    def updated(resharding: Resharding) -> Resharding:
+        now = find(resharding, task.number)
+        if now.stage is not task.stage:
+            raise SteeredError
+        return resharding.with_task(changed(now))
+
+    with gateway.write_lock:
+        amend(gateway, updated)
+        now = find(gateway.catalog.resharding, task.number)
+    if now.stage is not task.stage:
+        log.info("task %d is %s", now.number, now.state)
+    return now
+
+
+def next_epoch(gateway: Gateway) -> int:
+    """One that nobody has had. Raises errors.Error."""
+    with gateway.write_lock:
+        amend(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
+        return gateway.catalog.resharding.epoch
+
+
+def steer(gateway: Gateway, number: int, verb: Verb) -> None:
+    """Do what a statement about a task says. Raises errors.Error; OperationalError (55000) at the wrong stage."""
+    amend(gateway, lambda resharding: resharding.with_task(_steered(find(resharding, number), verb)))
+
+
+def _steered(task: Task, verb: Verb) -> Task:
+    is_undecided, is_reversible = task.stage in UNDECIDED, task.stage is Stage.REVERSIBLE
+    match verb:
+        case Verb.PAUSE | Verb.RESUME if is_undecided or is_reversible:
+            return replace(task, is_paused=verb is Verb.PAUSE, trouble=Trouble())
+        case Verb.CANCEL if is_undecided or (task.stage is Stage.CLEANING and task.outcome is Outcome.OPEN):
+            return replace(task, stage=Stage.CLEANING, outcome=Outcome.CANCELLED, trouble=Trouble())
+        case Verb.CANCEL if is_reversible and task.is_reversing:
+            return replace(task, is_reversing=False, trouble=Trouble())
+        case Verb.CONFIRM if is_reversible:
+            return _confirmed(task)
+        case Verb.CONFIRM if task.outcome is Outcome.DONE and task.stage is not Stage.SWITCHING:
+            return task
+        case Verb.REVERSE if is_reversible:
+            return replace(task, is_reversing=True, is_paused=False, trouble=Trouble())
+    if is_reversible:
+        hint = (
+            f"The task has switched to the new layout. Use REVERSE TASK {task.number} to go back, or CONFIRM "
+            f"TASK {task.number} to finish it."
+        )
+    elif is_undecided:
+        hint = (
+            f"The task has not switched to the new layout yet. Use CANCEL TASK {task.number} to cancel it "
+            "and leave the tables unchanged."
+        )
+    else:
+        hint = "The old layout no longer exists. Use ALTER TABLE to change the layout again."
+    raise OperationalError(
+        f"cannot run {verb}: task {task.number} is {task.state}", sqlstate="55000", hint=hint
+    )
+
+
+def _confirmed(task: Task) -> Task:
+    return replace(task, stage=Stage.CLEANING, is_reversing=False, trouble=Trouble())

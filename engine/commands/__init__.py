@@ -1,0 +1,6 @@
+"""This package runs every statement other than queries and DML: DDL, transaction control, SET, EXPLAIN and so on.
+
+Each kind of statement has a module or a subpackage, and `dispatch/handlers.py` lists their entry points.
+
+Start with `ddl/definitions.py` or `transactions.py`.
+"""

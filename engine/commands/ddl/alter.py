@@ -1,0 +1,411 @@
+"""ALTER TABLE and ALTER VIEW: a table's shards get the user's own text, all of them or none.
+
+Promises: a statement that raises, or is interrupted by a crash, leaves every shard as it was or as all others; the
+shard key and the keys it keeps unique stay right.
+Leaves to others: how the shards change together (`shard_changes.py`), also where a table has indexes
+(`index_detachment.py`), ALTER SEQUENCE (`sequences.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+
+from ...catalog.definition import check_keys, with_key_column, with_renamed_key
+from ...catalog.model import Catalog, Definition, KeyKind, Table
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...gateway.collations import Collations
+from ...gateway.composed import Composed, execute
+from ...gateway.connections import SessionConnections
+from ...gateway.fixed_names import KnownNames, mentioning
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.names import check_name, full_type_names
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import keys_of
+from ...gateway.shards.names import shard_table
+from ...gateway.shards.shapes import shape_on
+from ...gateway.user_catalog import SCHEMA as LISTS
+from ...gateway.views import make_definition
+from ...parser.clauses import parse_replication, parse_sort_change
+from ...parser.declared_types import as_duckdb
+from ...parser.lexer import Lexeme, significant
+from ...parser.names import folded, name_at
+from ...parser.sequences import draws, on_shards
+from ...parser.target import find_target, name_of_target, start_of_target
+from ...sharding import KeyColumn
+from ...storage import duck
+from ...types import INTEGER_TYPES, Column, quote_identifier
+from .added_primary_key import add_primary_key
+from .added_unique import added_unique
+from .altered_keys import AlteredKeys, alter_constraint, altered_keys
+from .catalog_indexes import with_indexes_rebound
+from .constraint_names import names_after, with_keys_in_place
+from .conversions import with_checked_conversion
+from .declared_types import declared_enums, with_declared, with_enum_names
+from .distributed_tables import alter_in_groups
+from .foreign_keys import keys_to
+from .index_detachment import change_indexed
+from .indexes import drop_index
+from .kept_keys import with_column_renamed, with_table_renamed
+from .local_keys import with_default_names
+from .objects import run_and_publish
+from .replication_mode import set_mode
+from .sequences import alter_sequence, with_owner_renamed
+from .shard_changes import Writers
+from .sort_keys import altered_sort_key, check_sort_key
+from .table_options import check_keeps_ttl_column, set_options, set_view_options, sets_options
+from .table_rebuild import rebuilt
+from .volatile_defaults import filled_column
+
+_NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
+"""Common types to which a shard key is refused at once. Any other is, after the shards have tried it."""
+_TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
+
+
+def alter(context: Context, sql: str) -> Result:
+    """Run an ALTER. The caller holds the write lock. Raises errors.Error."""
+    gateway, connections = context.gateway, context.connections
+    lexemes, name = significant(sql), name_of_target(sql) or ("",)
+    kind = lexemes[1].upper if len(lexemes) > 1 else ""
+    text, declared = as_duckdb(sql)
+    if kind == "SEQUENCE":
+        return alter_sequence(gateway, connections, text)
+    table = gateway.find_listed(name)
+    if table is None and kind == "VIEW" and sets_options(action_of(sql)) and (view := _view(gateway, name)):
+        set_view_options(context, view, sql, action_of(sql))
+        return Result((), "ALTER VIEW")
+    if table is None:
+        return _alter_other(gateway, connections, text, name)
+    if kind != "TABLE":
+        raise ProgrammingError(
+            "Can only modify table with ALTER TABLE statement",
+            sqlstate="42809",
+            position=lexemes[1].start + 1,
+        )
+    if sets_options(action := action_of(sql)):
+        set_options(context, table, sql, action)
+        return Result((), "ALTER TABLE")
+    rest = action_of(text)
+    if add_primary_key(gateway, connections, table, text, rest) or alter_constraint(
+        context, table, text, rest
+    ):
+        return Result((), "ALTER TABLE")
+    table = gateway.catalog.table_of(table.key)
+    if _keeps_labels(gateway, table, text, rest):
+        _record_enum_name(gateway, table, text)
+        return Result((), "ALTER TABLE")
+    text, keys = _checked(context, table, sql if table.is_distributed else text)
+    if table.is_distributed:
+        _alter_groups(context, table, text, keys)
+    else:
+        _alter_shards(context, table, text, keys, declared)
+    _record_enum_name(gateway, table, text)
+    for index in keys.partial_indexes(table):
+        drop_index(
+            context, f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(index)}"
+        )
+    return Result((), "ALTER TABLE")
+
+
+def check_alter(context: Context, sql: str) -> None:
+    """Raise those errors of an ALTER TABLE that the catalog shows. The caller holds the write lock."""
+    if (table := context.gateway.find_listed(name_of_target(sql) or ("",))) is not None:
+        _checked(context, table, sql)
+
+
+def action_of(sql: str) -> list[Lexeme]:
+    """What follows the name in an ALTER TABLE or VIEW; nothing for other statements."""
+    lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
+    is_alter = [lexeme.upper for lexeme in lexemes[:2]] in (["ALTER", "TABLE"], ["ALTER", "VIEW"])
+    found = name_at(lexemes, start_of_target(lexemes)) if is_alter else None
+    return [] if found is None else lexemes[found[1] :]
+
+
+def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
+    """As `altered_keys`. Refuses what each shard would accept, but the table as a whole cannot."""
+    check_sort_key(context.gateway, table, parse_sort_change(sql) or ())
+    sql, keys = altered_keys(table, sql, action_of(sql))
+    keys.before(context.gateway.catalog, table)
+    rest = action_of(as_duckdb(sql)[0])
+    for changed in (keys.dropped, keys.retyped, *(renamed_column(rest) or ())[:1]):
+        check_keeps_ttl_column(context.gateway.catalog, table, changed)
+    for key in table.shard_key:
+        is_retyped = key.lower() == keys.retyped and not keeps_type(table, rest)
+        if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), rest)):
+            raise _cannot_change_key(table, key)
+    if (name := renamed_table(rest)) is not None and name.lower() != table.name.lower():
+        check_name(context.gateway, table.schema, name, or_replace=False)
+    _check_draws(context.connections, sql, rest)
+    return sql, keys
+
+
+def _keeps_labels(gateway: Gateway, table: Table, sql: str, rest: list[Lexeme]) -> bool:
+    """Returns whether an ALTER TABLE gives a column an enum with the labels that it has, so that no shard changes."""
+    words = [lexeme.upper for lexeme in rest]
+    types = {(name, kind) for name, (_, kind) in declared_enums(gateway, sql).items()}
+    is_same = any((folded(column.name), column.type) in types for column in table.columns)
+    return is_same and words[0] == "ALTER" and "USING" not in words
+
+
+def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
+    if (now := gateway.catalog.listed_table(*table.key)) is not None:
+        columns = with_enum_names(gateway, now.columns, sql)
+        if columns != now.columns:
+            gateway.views.publish(gateway.catalog.with_table(replace(now, columns=columns)))
+
+
+def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
+    """If keys change too, the coordinator has made these steps one transaction."""
+    gateway = context.gateway
+    if keys.dropped and (table.kept_keys or keys_to(gateway.catalog, table)):
+        gateway.views.publish(keys.before(gateway.catalog, table))
+    alter_in_groups(context, table, sql)
+    if (altered := gateway.catalog.listed_table(*table.key)) is not None:
+        keyed = keys.after(gateway, context.connections, altered, None)
+        if keyed != altered:
+            gateway.views.publish(gateway.catalog.with_table(keyed))
+
+
+def _alter_shards(
+    context: Context, table: Table, sql: str, keys: AlteredKeys, declared: Mapping[str, str]
+) -> None:
+    gateway, connections, rest = context.gateway, context.connections, action_of(sql)
+    words = [lexeme.upper for lexeme in rest]
+    if (sort_key := parse_sort_change(sql)) is not None:
+        gateway.catalogs.publish(gateway.catalog.with_table(replace(table, sort_key=sort_key)))
+        return
+    if words[:2] == ["SET", "REPLICATION"]:
+        set_mode(
+            gateway, table, parse_replication(sql, significant(sql).index(rest[1]) + 1), rest[1].start + 1
+        )
+        return
+    if keeps_type(table, rest) and not Collations(lambda: connections.reader(None)).has(table):
+        columns = with_declared(table.columns, table.columns, declared)
+        if columns != table.columns:
+            gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
+        return
+    checked = with_checked_conversion(gateway, connections, table, sql, rest)
+    statements = {
+        home: [_on_shard(gateway, checked, table, number)] for number, home in enumerate(table.placements)
+    }
+    if (name := renamed_table(rest)) is not None:
+        _rename_table(gateway, connections, table, name, statements)
+        return
+    renamed = renamed_column(rest)
+
+    def catalog_after(writers: Writers) -> Catalog:
+        connection = writers[table.placements[0]].connection
+        catalog = keys.before(gateway.catalog, table)
+        changed = _reread(connection, catalog.tables[table.key], renamed)
+        changed = replace(changed, columns=with_declared(changed.columns, table.columns, declared, renamed))
+        changed = replace(changed, constraint_names=names_after(gateway, connection, table, rest))
+        if words[0] == "DROP":
+            changed = with_keys_in_place(gateway, connection, changed)
+        if not set(table.columns) <= set(changed.columns):
+            changed = with_indexes_rebound(gateway, changed, renamed)
+        retyped = keys.retyped or _retyped_column(table, changed)
+        changed = replace(keys, retyped=retyped).after(gateway, connections, changed, writers)
+        catalog = catalog.with_table(changed)
+        return catalog if renamed is None else with_column_renamed(catalog, changed, *renamed)
+
+    before = gateway.catalog.version
+    filled = filled_column(gateway, table, rest)
+    unique = added_unique(table, rest)
+    change_indexed(
+        gateway,
+        connections,
+        table,
+        statements,
+        catalog_after,
+        filled=filled,
+        renamed=renamed,
+        unique=unique,
+        rebuild=lambda: rebuilt(gateway, table, sql, rest),
+    )
+    gateway.views.show_since(before)
+
+
+def _retyped_column(before: Table, after: Table) -> str | None:
+    """Return the folded name of a column whose type has changed, as a struct's does when it loses a field."""
+    types = {one.name: one.type for one in before.columns}
+    return next(
+        (one.name.lower() for one in after.columns if types.get(one.name, one.type) != one.type), None
+    )
+
+
+def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed:
+    """The user's text with the name of the table as that of one of its shards."""
+    _, start, end = find_target(sql) or ((), 0, 0)
+    behind = sql[end:]
+    there = full_type_names(gateway, on_shards(behind))
+    # Where the text is another one on a shard, no position in it would be the user's.
+    tail = (behind, end) if there == behind else (there, None)
+    return Composed(((sql[:start], 0), (shard_table(table, number), None), tail))
+
+
+def _rename_table(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    name: str,
+    statements: dict[int, list[Composed]],
+) -> None:
+    renamed = with_default_names(replace(table, name=name))
+    if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
+        raise NotSupportedError(
+            f'cannot rename table "{table.name}" because DuckDB would not update its foreign key',
+            hint="Create a table with the new name, copy the rows, and drop the old table.",
+        )
+
+    def catalog_after(_: Writers) -> Catalog:
+        catalog = gateway.catalog.without_table(table).with_table(renamed)
+        return with_owner_renamed(with_table_renamed(catalog, table, renamed), table, renamed)
+
+    before = gateway.catalog.version
+    change_indexed(gateway, connections, table, statements, catalog_after, name=name)
+    gateway.views.hide(table)
+    gateway.views.show_since(before)
+
+
+def renamed_column(rest: list[Lexeme]) -> tuple[str, str] | None:
+    """(old, new) of `RENAME [COLUMN] old TO new`, for a column of the table itself, not a field inside one."""
+    parts = [lexeme for lexeme in rest[1:] if lexeme.upper != "COLUMN" or len(rest) < 5]
+    if len(parts) == 3 and rest[0].upper == "RENAME" and parts[1].upper == "TO":
+        return parts[0].identifier, parts[2].identifier
+    return None
+
+
+def renamed_table(rest: list[Lexeme]) -> str | None:
+    """The new name of `RENAME TO new`."""
+    return rest[2].identifier if [one.upper for one in rest[:-1]] == ["RENAME", "TO"] else None
+
+
+def keeps_type(table: Table, rest: list[Lexeme]) -> bool:
+    """Whether it is `ALTER name TYPE VARCHAR(n)` of a column of texts, which have no length here."""
+    words = [lexeme.text.upper() for lexeme in rest]
+    column = 2 if words[1:2] == ["COLUMN"] else 1
+    if words[column + 1 : column + 3] == ["SET", "DATA"]:
+        del words[column + 1 : column + 3]
+    if words[:1] != ["ALTER"] or words[column + 1 : column + 2] != ["TYPE"]:
+        return False
+    name = rest[column].identifier.lower()
+    is_text = any(known.name.lower() == name and known.type == "VARCHAR" for known in table.columns)
+    return is_text and _TEXT.fullmatch(" ".join(words[column + 2 :])) is not None
+
+
+def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] | None) -> Table:
+    """The table with the columns, the primary key and the key's names that its first shard has now."""
+    shape = shape_on(connection, table)
+    changed = with_columns(table, shape.columns, shape.primary_key, renamed)
+    check_keys(shape, changed.strategy, None)
+    return changed
+
+
+def with_columns(
+    table: Table, columns: tuple[Column, ...], primary_key: tuple[str, ...], renamed: tuple[str, str] | None
+) -> Table:
+    """The table with the columns and the primary key that its shards have after an ALTER. Raises NotSupportedError."""
+    strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
+    types = {column.name.lower(): column.type for column in columns}
+    for key in strategy.key:
+        kind = types.get(key.name.lower(), "")
+        are_enums = all(one.startswith("ENUM(") and one.endswith(")") for one in (kind, key.type))
+        if kind != key.type and not (are_enums or {kind, key.type} <= INTEGER_TYPES):
+            raise _cannot_change_key(table, key.name)
+        if kind != key.type:  # The shard depends only on an integer's value or an enum's label.
+            strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
+    kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
+    sort_key = altered_sort_key(table.sort_key, columns, renamed)
+    return replace(
+        table, columns=columns, primary_key=primary_key or kept, strategy=strategy, sort_key=sort_key
+    )
+
+
+def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
+    """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
+    if not draws(sql):
+        return
+    words = [lexeme.upper for lexeme in rest]
+    at = next((index for index in range(len(words)) if words[index : index + 2] == ["SET", "DEFAULT"]), None)
+    if words[:1] != ["ALTER"] or at is None:
+        raise NotSupportedError(
+            "cannot allocate sequence values for existing rows",
+            hint="Add the column without the default, then use ALTER … SET DEFAULT nextval(…) for new rows.",
+        )
+    start = rest[at + 1].end
+    bound = Composed((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
+    execute(connections.gateway, bound)
+
+
+def _only_widens(table: Table, name: str, rest: list[Lexeme]) -> bool:
+    """Whether an ALTER … TYPE of an integer or enum column keeps its values: it has no USING but a cast."""
+    at = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
+    using = [lexeme.identifier.lower() for lexeme in rest[at + 1 :]]
+    is_cast = using in ([], [name]) or (
+        using[:2] == [name, "::"] and using[2:] == [rest[at - 1].identifier.lower()]
+    )
+    may_be_integer = _NO_INTEGER.isdisjoint(lexeme.upper for lexeme in rest[3:at])
+    return (
+        is_cast
+        and may_be_integer
+        and any(
+            key.name.lower() == name and (key.type in INTEGER_TYPES or key.type.startswith("ENUM("))
+            for key in table.strategy.key
+        )
+    )
+
+
+def _cannot_change_key(table: Table, column: str) -> NotSupportedError:
+    return NotSupportedError(
+        f'cannot alter column "{column}" because it is the shard key of table "{table.name}"',
+        hint=f"Change the shard key first with ALTER TABLE {quote_identifier(table.name)} SHARD BY.",
+    )
+
+
+def _alter_other(
+    gateway: Gateway, connections: SessionConnections, sql: str, name: tuple[str, ...]
+) -> Result:
+    """An ALTER of what is no table of the catalog: a view, a temporary table, or nothing that there is."""
+    connection = connections.gateway
+    view = None if gateway.is_elsewhere(name) else _view(gateway, name)
+    if view is None:
+        duck.execute(connection, sql)
+        return Result((), "ALTER")
+    new_name = significant(sql)[-1].identifier
+
+    def catalog_after() -> Catalog:
+        texts = duck.rows(
+            connection,
+            f"SELECT sql FROM {LISTS}.duckdb_views()"
+            " WHERE database_name = ? AND system.main.lower(schema_name) = system.main.lower(?)"
+            " AND system.main.lower(view_name) = system.main.lower(?)",
+            [HOME, view.schema, new_name],
+        )
+        renamed = replace(view, name=new_name, sql=texts[0][0])
+        duck.execute(
+            connection, f"DROP VIEW {HOME}.{quote_identifier(view.schema)}.{quote_identifier(new_name)}"
+        )
+        catalog = _with_view_renamed(gateway.catalog, view, renamed)
+        (known,) = mentioning(connection, [renamed])
+        make_definition(connection, KnownNames.of(catalog), known, catalog.comments)
+        return catalog
+
+    run_and_publish(gateway, connections, sql, None, catalog_after)
+    return Result((), "ALTER VIEW")
+
+
+def _view(gateway: Gateway, name: tuple[str, ...]) -> Definition | None:
+    """The view of the catalog that a name means."""
+    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    return next((known for known in gateway.catalog.definitions if known.key == key), None)
+
+
+def _with_view_renamed(catalog: Catalog, view: Definition, renamed: Definition) -> Catalog:
+    comments = [known for known in catalog.comments if known.is_about("VIEW", view.schema, view.name)]
+    catalog = catalog.without_definition(*view.key).with_definition(renamed)
+    for comment in comments:
+        catalog = catalog.with_comment(replace(comment, name=renamed.name))
+    return catalog

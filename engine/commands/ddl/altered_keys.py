@@ -1,0 +1,333 @@
+"""ALTER TABLE and the keys that duckraft keeps.
+
+    ADD [CONSTRAINT c] FOREIGN KEY | UNIQUE | PRIMARY KEY …      DROP CONSTRAINT [IF EXISTS] c [CASCADE]
+    ADD [COLUMN] name type REFERENCES | UNIQUE | PRIMARY KEY …   RENAME CONSTRAINT c TO d
+    DROP, TYPE and DROP NOT NULL of columns that a key names
+
+Promises: a key that is added, or whose column gets another type, holds for the rows that are there.
+Leaves to others: what a key means (`kept_keys.py`, `unique_keys.py`), the rest of the alteration (`alter.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...gateway.composed import Composed
+from ...gateway.connections import SessionConnections
+from ...gateway.constraints.checks import check_link, check_unique
+from ...gateway.constraints.enforced_keys import columns_in, link_of, unique_of
+from ...gateway.constraints.finder import Finder
+from ...gateway.gateway import Gateway
+from ...gateway.shards.declarations import listed_name
+from ...gateway.shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
+from ...gateway.shards.names import shard_table, user_table
+from ...gateway.shards.stub_tables import defining_table
+from ...lazy import dataclass
+from ...parser.constraints import (
+    ForeignKeyClause,
+    UniqueClause,
+    blanked,
+    foreign_keys_in,
+    is_of_table,
+    unique_keys_in,
+)
+from ...parser.lexer import Lexeme
+from ...parser.words import Words
+from ...types import quote_identifier
+from .added_unique import item_added
+from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
+from .distributed_tables import alter_in_groups
+from .foreign_keys import keys_to, without_keys_on
+from .index_detachment import change_indexed
+from .indexes import drop_unique_index
+from .kept_keys import check_types, with_keys
+from .local_keys import with_name
+from .shard_changes import Writers
+from .unique_keys import check_constraint, free_name, is_global, is_kept, with_constraints, without_key
+
+
+@dataclass(frozen=True, slots=True)
+class AlteredKeys:
+    """What an ALTER TABLE does to the keys that duckraft keeps.
+
+    dropped, retyped: the folded name of a column that goes, or gets another type. cascades: whether foreign keys that
+    refer to a column go with it.
+    """
+
+    foreign: Sequence[ForeignKeyClause] = ()
+    unique: Sequence[UniqueClause] = ()
+    dropped: str | None = None
+    retyped: str | None = None
+    cascades: bool = False
+
+    def before(self, catalog: Catalog, table: Table) -> Catalog:
+        """The catalog without the keys that go with a column. Raises ProgrammingError if others refer to it."""
+        name = self.dropped
+        if name is None:
+            return catalog
+        foreign = tuple(key for key in table.foreign_keys if name not in map(str.lower, key.columns))
+        table = replace(table, foreign_keys=foreign)
+        for key in table.unique_keys:
+            if uses_column(", ".join([*key.parts, key.condition]), name):
+                is_index = key.kind is KeyKind.INDEX
+                table = without_catalog_index(table, key.name) if is_index else without_key(table, key)
+        table = replace(
+            table, indexes=tuple(one for one in table.indexes if not uses_column(one.definition, name))
+        )
+        return without_keys_on(
+            catalog.with_table(table),
+            table,
+            lambda columns: name in columns,
+            f'column "{name}"',
+            cascade=self.cascades,
+        )
+
+    def partial_indexes(self, table: Table) -> list[str]:
+        """Those that must go since their condition names a column that is gone. table: as it was."""
+        return [
+            key.name for key in table.unique_keys if key.condition and self.dropped in columns_in(table, key)
+        ]
+
+    def after(
+        self, gateway: Gateway, connections: SessionConnections, table: Table, writers: Writers | None
+    ) -> Table:
+        """The altered table with the keys that come, all of which its rows keep. Raises errors.Error.
+
+        writers: those that see the alteration; None if no shard is altered.
+        """
+        if not (self.foreign or self.unique or self.retyped):
+            return table
+        finder = Finder(gateway, connections, writers)
+        with gateway.asking(about_rows=False) as beside:
+            connection = beside if writers is None else writers[table.placements[0]].connection
+            taken = [one.name for one in constraints_of(connection, table)]
+            if self.unique:
+                _check_stored(self.unique, defaults_and_generated(connection, defining_table(table))[1])
+            changed = table
+            for clause in self.unique:
+                if table.indexes and not clause.is_primary and not is_global(table, clause):
+                    changed = with_index_for(gateway, changed, clause)
+                else:
+                    changed = with_constraints(gateway, changed, [clause], taken)
+            changed = with_keys(gateway, changed, keys_of(connection, table), self.foreign, taken)
+            for key in changed.unique_keys:
+                is_affected = key not in table.unique_keys or self.retyped in columns_in(table, key)
+                if not self._check_retyped(gateway, changed, key, writers) and is_affected:
+                    check_unique(finder, unique_of(gateway, changed, key, connection))
+        for foreign in changed.foreign_keys:
+            parent = (
+                changed if foreign.parent_key == table.key else gateway.catalog.table_of(foreign.parent_key)
+            )
+            own = foreign.columns + (foreign.parent_columns if parent is changed else ())
+            if foreign not in table.foreign_keys or self._retypes(own):
+                _check_foreign(finder, changed, foreign, parent)
+        for child, foreign in keys_to(gateway.catalog, table):
+            if self._retypes(foreign.parent_columns):
+                _check_foreign(finder, child, foreign, changed)
+        return changed
+
+    def _check_retyped(self, gateway: Gateway, table: Table, key: UniqueKey, writers: Writers | None) -> bool:
+        """Raise errors.Error if a local key does not allow the new type. Returns whether its rows were checked too."""
+        if not (self.retyped and writers and key.declaration):
+            return False
+        if key.kind is not KeyKind.INDEX:
+            check_constraint(gateway, table, key.kind, key.columns)
+            return False
+        # Any index may use the column through a generated one.
+        for shard, home in enumerate(table.placements):
+            check_local_index(gateway, writers[home].connection, table, key, shard)
+        return True
+
+    def _retypes(self, columns: Sequence[str]) -> bool:
+        return any(name.lower() == self.retyped for name in columns)
+
+
+def altered_keys(table: Table, sql: str, rest: Sequence[Lexeme]) -> tuple[str, AlteredKeys]:
+    """An ALTER TABLE of a column as the shards get it, and what it does to keys. Raises errors.Error.
+
+    rest: what stands behind the table's name.
+    """
+    words = [lexeme.upper for lexeme in rest]
+    item = item_added(rest)
+    if item is not None:
+        return _of_added(table, sql, item, may_be_there="EXISTS" in words[:5])
+    at = next((at for at in range(1, len(rest)) if words[at] not in ("COLUMN", "IF", "EXISTS")), None)
+    if at is None or words[1] == "CONSTRAINT":
+        return sql, AlteredKeys()
+    name = rest[at].identifier.lower()
+    if words[0] == "DROP" and words[at + 1 :] in ([], ["CASCADE"], ["RESTRICT"]):
+        return sql, AlteredKeys(dropped=name, cascades=words[-1] == "CASCADE")
+    if words[0] == "ALTER" and "TYPE" in words[at + 1 : at + 4]:
+        return sql, AlteredKeys(retyped=name)
+    is_primary = any(
+        key.kind is KeyKind.PRIMARY and name in columns_in(table, key) for key in table.unique_keys
+    )
+    if words[0] == "ALTER" and words[at + 1 :] == ["DROP", "NOT", "NULL"] and is_primary:
+        raise ProgrammingError(f'column "{rest[at].identifier}" is in a primary key', sqlstate="42P16")
+    return sql, AlteredKeys()
+
+
+def alter_constraint(context: Context, table: Table, sql: str, rest: Sequence[Lexeme]) -> bool:
+    """Run an ALTER TABLE that adds a key for duckraft to keep, drops or renames a constraint. Whether it was one.
+
+    rest: what stands behind the table's name. Raises errors.Error.
+    """
+    if not rest:
+        return False
+    item = item_added(rest)
+    if item is not None and is_of_table(item):
+        return _add(context, table, item)
+    words = Words(sql, "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name | RENAME CONSTRAINT name TO name")
+    words.index = next(at for at, lexeme in enumerate(words.lexemes) if lexeme.start == rest[0].start)
+    if words.take("DROP", "CONSTRAINT"):
+        return _drop(context, table, words)
+    return words.take("RENAME", "CONSTRAINT") and _rename(context.gateway, table, words)
+
+
+def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool) -> tuple[str, AlteredKeys]:
+    if is_of_table(item):
+        return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
+    foreign, all_unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
+    unique = [clause for clause in all_unique if is_kept(table, clause)]
+    spans = [(clause.start, clause.end) for clause in foreign] + [
+        (clause.start, clause.end) for clause in unique
+    ]
+    sql = blanked(sql, spans + [clause.timing for clause in all_unique])
+    if may_be_there and item[0].identifier.lower() in (column.name.lower() for column in table.columns):
+        return sql, AlteredKeys()
+    if any(clause.is_primary for clause in unique):
+        _check_has_no_primary(table)
+        sql = f"{sql[: item[-1].end]} NOT NULL{sql[item[-1].end :]}"
+    return sql, AlteredKeys(foreign, unique)
+
+
+def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
+    foreign, unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
+    if unique and unique[0].is_primary:
+        _check_has_no_primary(table)
+    if not foreign and not (unique and is_kept(table, unique[0])):
+        return False
+    end = foreign[0].end if foreign else unique[0].end
+    behind = [lexeme for lexeme in item if lexeme.start >= end and lexeme.text != ";"]
+    if behind and not (foreign and [lexeme.upper for lexeme in behind] == ["NOT", "VALID"]):
+        raise ProgrammingError(
+            f'syntax error at or near "{behind[0].text}"', sqlstate="42601", position=behind[0].start + 1
+        )
+    changed = AlteredKeys(foreign, unique).after(context.gateway, context.connections, table, None)
+    required = () if table.primary_key else changed.primary_key
+    _publish(context, table, context.gateway.catalog.with_table(changed), required, "SET NOT NULL")
+    return True
+
+
+def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence[str], change: str) -> None:
+    """Put a catalog with other keys in force, together with a change to the columns of the primary key."""
+    gateway, actions = context.gateway, [f"ALTER {quote_identifier(name)} {change}" for name in columns]
+    if not actions or table.is_distributed:
+        gateway.views.publish(catalog)
+        for action in actions:
+            alter_in_groups(context, table, f"ALTER TABLE {user_table(table)} {action}")
+        return
+    statements = {
+        home: [
+            Composed(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in actions
+        ]
+        for number, home in enumerate(table.placements)
+    }
+    before = gateway.catalog.version
+    change_indexed(gateway, context.connections, table, statements, lambda _: replace(catalog, pending=None))
+    gateway.views.show_since(before)
+
+
+def _key_called(table: Table, name: str) -> UniqueKey | None:
+    """Return the constraint in `unique_keys` that has this name, or else is listed under it."""
+    keys = [key for key in reversed(table.unique_keys) if key.kind is not KeyKind.INDEX]
+    by_name = {listed_name(table, key).lower(): key for key in keys}
+    by_name = {
+        listed: key for listed, key in by_name.items() if listed not in map(str.lower, table.constraint_names)
+    }
+    return (by_name | {key.name.lower(): key for key in keys}).get(name.lower())
+
+
+def _drop(context: Context, table: Table, words: Words) -> bool:
+    gateway = context.gateway
+    may_be_missing = words.take("IF", "EXISTS")
+    name = words.name()
+    cascade = words.take_one("RESTRICT", "CASCADE") == "CASCADE"
+    words.finish()
+
+    def unneeded(columns: Sequence[str]) -> Catalog:
+        unique = {column.lower() for column in columns}
+        return without_keys_on(gateway.catalog, table, unique.__eq__, f'"{name}"', cascade=cascade)
+
+    foreign = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
+    if foreign != table.foreign_keys:
+        gateway.views.publish(gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
+        return True
+    if (key := _key_called(table, name)) is not None:
+        catalog = unneeded(key.columns)
+        catalog = catalog.with_table(without_key(catalog.table_of(table.key), key))
+        _publish(context, table, catalog, key.implied_not_null, "DROP NOT NULL")
+        return True
+    with gateway.asking() as connection:
+        found = constraint_called(connection, table, name)
+    if found is not None:
+        catalog = unneeded(found.columns) if found.kind in ("PRIMARY KEY", "UNIQUE") else gateway.catalog
+        if catalog is not gateway.catalog:
+            gateway.views.publish(catalog)
+        return False  # The table has to be altered itself.
+    if not drop_unique_index(context, table, name) and not may_be_missing:
+        raise _missing(table, name)
+    return True
+
+
+def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
+    before = words.name()
+    words.expect("TO")
+    with gateway.asking(about_rows=False) as connection:
+        names = [one.name for one in constraints_of(connection, table)]
+    after = free_name(table, words.name(), "", names)
+    words.finish()
+
+    def named(name: str) -> str:
+        return after if name.lower() == before.lower() else name
+
+    changed = replace(
+        table,
+        foreign_keys=tuple(replace(key, name=named(key.name)) for key in table.foreign_keys),
+        unique_keys=tuple(
+            with_name(key, after) if key is _key_called(table, before) else key for key in table.unique_keys
+        ),
+        constraint_names=tuple(map(named, names)) if after in map(named, names) else table.constraint_names,
+    )
+    if changed == table:
+        raise _missing(table, before)
+    if table.is_distributed and changed.kept_keys == table.kept_keys:
+        return False  # The groups have this constraint.
+    gateway.views.publish(gateway.catalog.with_table(changed))
+    return True
+
+
+def _check_foreign(finder: Finder, child: Table, key: ForeignKey, parent: Table) -> None:
+    check_types(child, key, parent)
+    check_link(finder, link_of(finder.gateway, child, key, parent))
+
+
+def _check_has_no_primary(table: Table) -> None:
+    if table.primary_key:
+        raise ProgrammingError(f'table "{table.name}" can have only one primary key', sqlstate="42P16")
+
+
+def _check_stored(clauses: Sequence[UniqueClause], generated: dict[str, str]) -> None:
+    """Refuse a key of generated columns, as DuckDB does."""
+    if {name.lower() for name in generated} & {name.lower() for clause in clauses for name in clause.columns}:
+        raise NotSupportedError("Constraints on generated columns are not supported yet")
+
+
+def _missing(table: Table, name: str) -> ProgrammingError:
+    return ProgrammingError(
+        f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"
+    )

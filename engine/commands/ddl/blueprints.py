@@ -1,0 +1,154 @@
+"""All that it takes to make a table once more, empty, in another file or another database.
+
+Promises: keys, constraints, defaults, collations, indexes and comments are as DuckDB has them on the table's shards.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ...catalog.codec import table_from_json, table_to_json
+from ...catalog.model import KeyKind
+from ...errors import InternalError
+from ...gateway.gateway import Gateway
+from ...gateway.names import full_type_names
+from ...gateway.shards.declarations import declared_constraints, declared_text, local_constraints
+from ...gateway.shards.definitions import comments_of, indexes_of, text_of
+from ...gateway.shards.names import schema_on, table_on
+from ...gateway.shards.shapes import shape_on
+from ...lazy import dataclass
+from ...parser.collations import collations_in
+from ...parser.constraints import behind_name, is_of_table, items_of, unique_keys_in
+from ...parser.lexer import significant
+from ...parser.sequences import at_gateway, from_groups
+from ...types import quote_identifier, quote_string
+from .catalog_indexes import with_catalog_index
+from .constraint_names import some_names
+from .local_keys import with_bare_shards, without_local_keys
+from .shape import column_list
+
+if TYPE_CHECKING:
+    from ...catalog.definition import Shape
+    from ...catalog.model import Table
+    from ...storage import duck
+
+_ASIDE = "__duckraft_rewritten"
+
+
+@dataclass(frozen=True, slots=True)
+class Blueprint:
+    """table: as the catalog of its database has it. columns_sql: the parenthesis of its CREATE TABLE.
+
+    indexes: (name, whether unique, what follows the table's name, comment). comments: on columns and, under the empty
+    name, on the table. unique_keys: the columns of its constraints that are. parents: the folded names of the tables to
+    which DuckDB keeps foreign keys for it.
+    """
+
+    table: Table
+    columns_sql: str
+    indexes: tuple[tuple[str, bool, str, str | None], ...]
+    comments: tuple[tuple[str, str], ...]
+    unique_keys: tuple[tuple[str, ...], ...]
+    generated: tuple[str, ...]
+    parents: tuple[str, ...]
+
+    def statements(self, schema: str) -> list[str]:
+        """What makes it. schema: quoted, with its database if that is needed."""
+        name = f"{schema}.{quote_identifier(self.table.name)}"
+        made = [f"CREATE TABLE {name} {self.columns_sql}"]
+        for index, is_unique, keys, comment in self.indexes:
+            made.append(f"CREATE {'UNIQUE ' * is_unique}INDEX {quote_identifier(index)} ON {name} {keys}")
+            if comment is not None:
+                made.append(f"COMMENT ON INDEX {schema}.{quote_identifier(index)} IS {quote_string(comment)}")
+        for column, text in self.comments:
+            about = f"COLUMN {name}.{quote_identifier(column)}" if column else f"TABLE {name}"
+            made.append(f"COMMENT ON {about} IS {quote_string(text)}")
+        return made
+
+    def rewriting(self, gateway: Gateway, home: int) -> list[str]:
+        """Return the statements that replace the table on a shard with one of this blueprint, and keep its rows."""
+        table, generated = self.table, {name.lower() for name in self.generated}
+        live, aside = (table_on(home, table.schema, name) for name in (table.name, _ASIDE))
+        names = ", ".join(
+            quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
+        )
+        create, *rest = (
+            full_type_names(gateway, sql) for sql in self.statements(schema_on(home, table.schema))
+        )
+        copy = [f"CREATE TABLE {aside} AS SELECT {names} FROM {live}", f"DROP TABLE {live}", create]
+        return [*copy, f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
+
+    def bare(self) -> Blueprint:
+        """That of a table which a query of all its rows would make."""
+        table = replace(self.table, primary_key=(), constraint_names=(), replication="")
+        columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
+        return Blueprint(table, columns_sql, (), (), (), (), ())
+
+    def for_bare_shards(self) -> Blueprint:
+        """Return this declared blueprint with the local keys and the indexes moved from its statements to its table."""
+        table, columns_sql = with_bare_shards(self.table, self.columns_sql)
+        for name, is_unique, definition, comment in self.indexes:
+            table = with_catalog_index(table, name, definition, comment, is_local_key=is_unique)
+        return replace(self, table=table, columns_sql=columns_sql, indexes=(), unique_keys=())
+
+    def packed(self) -> tuple[Any, ...]:
+        """It as plain values."""
+        rest = (self.indexes, self.comments, self.unique_keys, self.generated, self.parents)
+        return (table_to_json(self.table), self.columns_sql, *rest)
+
+    @classmethod
+    def unpacked(cls, values: tuple[Any, ...]) -> Blueprint:
+        """What `packed` was called on."""
+        return cls(table_from_json(values[0]), *values[1:])
+
+
+def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
+    """Return the blueprint of a table as its shards store it. Raises errors.Error."""
+    text = text_of(connection, table)
+    if text is None:
+        raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
+    columns_sql = behind_name(text, "TABLE")
+    shape: Shape = shape_on(connection, table)
+    indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)
+    return Blueprint(
+        table,
+        columns_sql,
+        tuple((one.name, one.is_unique, behind_name(one.sql, "ON"), one.comment) for one in indexes),
+        tuple(sorted(comments_of(connection, table).items())),
+        shape.keys,
+        shape.generated,
+        tuple(sorted({key.parent.lower() for key in shape.foreign_keys})),
+    )
+
+
+def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
+    """Return the blueprint of a table as it was declared, which every release can read. Raises errors.Error.
+
+    Its statements have the local keys and the indexes, and call sequences as the user did.
+    """
+    stored = blueprint_of(connection, table)
+    columns_sql = from_groups(at_gateway(declared_text(connection, table, stored.columns_sql)))
+    unique = {key.name for key in table.declared_local_keys if key.kind is KeyKind.INDEX}
+    indexes = sorted((one.name, one.name in unique, one.definition, one.comment) for one in table.indexes)
+    keys = local_constraints(table)
+    has_names = table.constraint_names or any(declared.is_named for _, declared in keys)
+    names = _names_in_order(connection, table, columns_sql) if has_names else ()
+    return replace(
+        stored,
+        table=replace(without_local_keys(table), constraint_names=names),
+        columns_sql=columns_sql,
+        indexes=(*stored.indexes, *indexes),
+        unique_keys=(*stored.unique_keys, *(key.columns for key, _ in keys)),
+    )
+
+
+def _names_in_order(connection: duck.Connection, table: Table, columns_sql: str) -> tuple[str, ...]:
+    """Return the given names of the constraints in the order of DuckDB's text, which has the inline keys first."""
+    left, names = declared_constraints(connection, table), []
+    for item in items_of(significant(columns_sql)[:-1]):
+        for clause in () if is_of_table(item) else unique_keys_in(item):
+            wanted = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, clause.columns
+            at = next(at for at, (one, _) in enumerate(left) if (one.kind, one.columns) == wanted)
+            names.append(left.pop(at)[1])
+    return some_names([*names, *(name for _, name in left)])

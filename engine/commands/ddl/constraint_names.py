@@ -1,0 +1,56 @@
+"""The names that users give constraints, which DuckDB forgets: by their order in the table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from itertools import repeat
+
+from ...catalog.model import Table
+from ...gateway.gateway import Gateway
+from ...gateway.shards.declarations import local_constraints
+from ...gateway.shards.definitions import constraints_of
+from ...parser.constraints import names_in
+from ...parser.lexer import Lexeme
+from ...storage import duck
+from .added_unique import item_added
+
+
+def some_names(names: Iterable[str]) -> tuple[str, ...]:
+    """The names for the catalog: none at all if all are empty."""
+    found = tuple(names)
+    return found if any(found) else ()
+
+
+def names_after(
+    gateway: Gateway, connection: duck.Connection, table: Table, rest: Sequence[Lexeme]
+) -> tuple[str, ...]:
+    """The names after an ALTER TABLE. connection: one that sees the table as it is now. rest: behind its name."""
+    item = item_added(rest)
+    added = [] if item is None else names_in(item)
+    if not table.constraint_names and not any(added):
+        return ()
+    with gateway.asking() as before:
+        texts = [one.text for one in constraints_of(before, table)]
+    now = [one.text for one in constraints_of(connection, table)]
+    known = [*table.constraint_names, *repeat("", len(texts) - len(table.constraint_names))]
+    if len(now) == len(texts) and item is None:
+        return some_names(known)  # Texts may have changed with the name of a column.
+    named, new = dict(zip(texts, known, strict=True)), iter(added)
+    return some_names(named[text] if text in named else next(new, "") for text in now)
+
+
+def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
+    """Return a table whose local keys keep their order among the CHECK constraints that an uncommitted DROP left."""
+    if not any(declared.checks_before for _, declared in local_constraints(table)):
+        return table
+    left = {one.text for one in constraints_of(connection, table)}
+    with gateway.asking(about_rows=False) as before:
+        stays = [one.text in left for one in constraints_of(before, table)]
+    keys = (
+        replace(key, declaration=replace(declared, checks_before=sum(stays[: declared.checks_before])))
+        if (declared := key.declaration)
+        else key
+        for key in table.unique_keys
+    )
+    return replace(table, unique_keys=tuple(keys))

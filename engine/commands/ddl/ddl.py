@@ -1,0 +1,113 @@
+"""Changes of definitions: which of the modules beside it runs a statement.
+
+Promises: a statement that raises leaves the catalog, the shards and the gateway as they were.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import nullcontext
+from functools import partial
+
+from ...executor.context import Context
+from ...executor.uncommitted_ddl import all_committed
+from ...gateway.connections import SessionConnections
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...parser.table_lists import dropped_names
+from ...parser.target import name_of_target
+from ...storage import duck
+from ...types import Parameters, quote_identifier
+from .alter import alter, check_alter
+from .comments import comment_on
+from .distributed_tables import check_leaves_no_copy
+from .indexes import create_index, drop_index
+from .objects import create_definition, drop_definition
+from .row_versions import despite_old_versions
+from .schemas import drop_schema
+from .sequences import create_sequence, drop_sequence
+from .tables import check_create, create_table, drop_tables
+from .triggers import define_trigger, following_triggers
+
+
+def check(context: Context, statement: Statement, parameters: Parameters) -> None:
+    """Raise those errors of CREATE TABLE and ALTER TABLE that the catalog shows, before writers are locked out."""
+    with all_committed(context):
+        if statement.kind is StatementKind.CREATE_TABLE:
+            check_create(context.gateway, context.connections, statement.text, parameters)
+        elif statement.kind is StatementKind.ALTER:
+            check_alter(context, statement.text)
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run DDL on local or distributed objects. The caller holds the write lock. Raises errors.Error."""
+    gateway, connections = context.gateway, context.connections
+    if statement.object_kind == "TRIGGER":
+        return define_trigger(gateway, connections, statement)
+    with nullcontext() if statement.is_temporary else following_triggers(gateway, statement):
+        return _run(context, statement, parameters)
+
+
+def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    gateway, connections, sql = context.gateway, context.connections, statement.text
+    if statement.kind is StatementKind.CREATE_DEFINITION or statement.is_temporary:
+        gateway.sequences.note_definition(sql)
+    match statement.kind:
+        case StatementKind.CREATE_TABLE:
+            return create_table(gateway, connections, sql, parameters)
+        case StatementKind.CREATE_DEFINITION:
+            return create_definition(gateway, connections, statement, parameters)
+        case StatementKind.CREATE_INDEX | StatementKind.ALTER:
+            change = alter if statement.kind is StatementKind.ALTER else create_index
+            table = gateway.find_table(name_of_target(sql) or ("",))
+            return despite_old_versions(gateway, table, partial(change, context, sql))
+        case StatementKind.CREATE_SEQUENCE:
+            return create_sequence(gateway, connections, statement)
+        case StatementKind.COMMENT:
+            return comment_on(context, sql)
+        case _:
+            check_leaves_no_copy(gateway, statement)
+            return _drop(context, sql, statement.object_kind, if_exists=statement.if_exists)
+
+
+def _drop(context: Context, sql: str, kind: str, *, if_exists: bool) -> Result:
+    gateway, connections = context.gateway, context.connections
+    if kind == "INDEX":
+        return drop_index(context, sql)
+    if kind == "SEQUENCE":
+        return drop_sequence(gateway, connections, sql)
+    if kind == "SCHEMA":
+        return drop_schema(gateway, connections, sql)
+    if kind != "TABLE":
+        return drop_definition(gateway, connections, sql, kind)
+    names = dropped_names(sql)
+    tables = [gateway.find_listed(name) for name in names or ()]
+    ours = [table for table in tables if table is not None]
+    if names is None or len(names) == 1:
+        if not ours:
+            duck.execute(connections.gateway, sql)
+    else:
+        others = [name for name, table in zip(names, tables, strict=True) if table is None]
+        _drop_others(connections, others, if_exists=if_exists)
+    if ours:
+        cascade = any(lexeme.upper == "CASCADE" for lexeme in significant(sql)[-2:])
+        drop_tables(gateway, ours, cascade=cascade)
+    return Result((), "DROP TABLE")
+
+
+def _drop_others(
+    connections: SessionConnections, names: Sequence[tuple[str, ...]], *, if_exists: bool
+) -> None:
+    """Drop tables that are not of the catalog, all or none: temporary ones go last, for which nothing can be wrong."""
+    temporary = {
+        name
+        for (name,) in duck.rows(
+            connections.gateway,
+            "SELECT system.main.lower(table_name) FROM system.main.duckdb_tables() WHERE temporary",
+        )
+    }
+    modifier = " IF EXISTS" if if_exists else ""
+    for name in sorted(names, key=lambda name: name[-1].lower() in temporary):
+        duck.execute(connections.gateway, f"DROP TABLE{modifier} {'.'.join(map(quote_identifier, name))}")

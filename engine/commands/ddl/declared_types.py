@@ -1,0 +1,93 @@
+"""The declared types of a table's columns, which are in the catalog alone, while DuckDB changes the table."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from ...gateway.gateway import Gateway
+from ...parser.declared_types import typed_columns
+from ...parser.enums import enum_sql, labels_in
+from ...parser.lexer import significant
+from ...parser.names import folded, name_at
+from ...parser.reader import Reader
+from ...types import Column
+
+_ORIGIN = re.compile(r"/\* duckraft rows of ((?:[0-9a-f]{2})+) \*/")
+
+
+def with_declared(
+    columns: Sequence[Column],
+    before: Sequence[Column],
+    declared: Mapping[str, str] | None = None,
+    renamed: tuple[str, str] | None = None,
+) -> tuple[Column, ...]:
+    """The columns, as DuckDB lists them, with their declared types.
+
+    before: those from which they come, which keep theirs along with DuckDB's type. declared: of the columns that the
+    statement gives a type, by folded name. renamed: (old, new) of a column.
+    """
+    known = {folded(column.name): column for column in before}
+    if renamed is not None and folded(renamed[0]) in known:
+        known[folded(renamed[1])] = known.pop(folded(renamed[0]))
+    told: list[Column] = []
+    for column in columns:
+        name = folded(column.name)
+        old = known.get(name)
+        kept = old if old is not None and old.type == column.type else Column(column.name, column.type)
+        told.append(replace(column, declared=(declared or {}).get(name, kept.declared), enum=kept.enum))
+    return tuple(told)
+
+
+def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tuple[Column, ...]:
+    """Returns the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
+    enums = declared_enums(gateway, sql)
+    return tuple(
+        replace(one, enum=found[0])
+        if (found := enums.get(folded(one.name))) and found[1] == one.type
+        else one
+        for one in columns
+    )
+
+
+def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str], str]]:
+    """Returns the key of the enum and DuckDB's type for each column that DDL gives an enum or an array of one."""
+    types = {one.key[1:]: one.sql for one in gateway.catalog.definitions if one.kind == "TYPE"}
+    lexemes = significant(sql) if types else []
+    found = {}
+    for column, start in typed_columns(lexemes):
+        name, end = name_at(lexemes, start) or (("",), start)
+        schema, last = gateway.schema_and_name(name)
+        key = schema.lower(), last.lower()
+        if key in types and (labels := labels_in(types[key])) is not None:
+            brackets = "".join(takewhile(("[", "]").__contains__, (one.text for one in lexemes[end:])))
+            found[folded(column)] = key, enum_sql(labels) + brackets
+    return found
+
+
+def origin_comment(query: str) -> str:
+    """A comment by which `copied_columns` knows a query that has been replaced with its rows."""
+    return f"/* duckraft rows of {query.encode().hex()} */"
+
+
+def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
+    """The columns of a table that a CREATE TABLE AS takes as they are, under their new names."""
+    if origin := _ORIGIN.search(query or ""):  # Forwarding to the primary replaces the query a second time.
+        return copied_columns(gateway, bytes.fromhex(origin[1]).decode(errors="replace"))
+    reader = Reader(query or "")
+    start = reader.find(0, "FROM", "TABLE") if reader.word(0) in ("SELECT", "FROM", "TABLE") else None
+    found = None if start is None else name_at(reader.lexemes, start + 1)
+    table = None if found is None else gateway.find_listed(found[0])
+    if start is None or table is None:
+        return ()
+    known = {folded(column.name): column for column in table.columns}
+    copied: dict[str, Column] = {} if start else dict(known)
+    for first, last in reader.listed(1, start):
+        names = [lexeme.identifier for lexeme in reader.lexemes[first:last] if lexeme.upper != "AS"]
+        if names == ["*"]:
+            copied |= known
+        elif len(names) in (1, 2) and (column := known.get(folded(names[0]))) is not None:
+            copied[folded(names[-1])] = replace(column, name=names[-1])
+    return tuple(copied.values())

@@ -1,0 +1,160 @@
+"""Statements that define something, one at a time: each by itself, or as a part of the session's transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from ...admin.system_tables.population import fill_system_tables
+from ...catalog.standby import takes_no_changes
+from ...catalog.uncommitted import redefined
+from ...errors import Notice
+from ...executor.context import Context
+from ...executor.dml.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
+from ...executor.queries.own_rows import seeing_own
+from ...executor.queries.row_numbers import created_with_rowids
+from ...gateway.connections.beside import KINDS, OUR_OWN
+from ...gateway.connections.table_locks import DdlScope
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...parser.target import name_of_target
+from ...transactions.locks import Mode
+from ...transactions.transactions import CATALOG
+from ...types import Parameters
+
+_MAKING = frozenset(
+    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
+)
+_STAYS = Notice(
+    "this statement cannot be rolled back because attached databases are not part of the transaction",
+    sqlstate="01000",
+    severity="WARNING",
+)
+
+
+def define(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """CREATE, DROP, ALTER."""
+    from . import ddl  # Late: it needs the planner.
+
+    fill_system_tables(context.gateway, statement.text)
+    if statement.kind is StatementKind.CREATE_DEFINITION:
+        if statement.is_temporary:
+            check_leaves_tables(context, statement)
+        elif context.temporaries:
+            check_names_no_temporary(context, statement)
+    is_own = statement.is_temporary or (
+        statement.kind is StatementKind.DROP and is_about_temporary(context, statement.text)
+    )
+    is_beside = context.connections.transactions.explicit is not None and _is_beside(context, statement)
+
+    def run() -> Result:
+        groups = context.group_ddl
+        with (
+            changing_definitions(context, statement, is_own=is_own or is_beside)
+            if groups is None
+            else groups.locked()
+        ):
+            is_table = statement.kind is StatementKind.CREATE_TABLE
+            worded = (
+                statement.in_words(created_with_rowids(context, statement.text)) if is_table else statement
+            )
+            return ddl.run(context, worded, parameters)
+
+    result = _run_beside(context, statement, run) if is_beside else run()
+    context.binder.forget_functions()
+    if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
+        context.has_own_macros = True
+        _note_text(context, (name_of_target(statement.text) or ("",))[-1], statement.text)
+    elif statement.kind is StatementKind.ALTER and is_about_temporary(context, statement.text):
+        _note_text(
+            context, significant(statement.text)[-1].identifier, statement.text
+        )  # Its new name, perhaps.
+    return result
+
+
+def _note_text(context: Context, name: str, sql: str) -> None:
+    context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
+
+
+def _is_beside(context: Context, statement: Statement) -> bool:
+    """Whether it is about something temporary, or in an attached database."""
+    if statement.is_temporary:
+        return True
+    if statement.kind not in _MAKING and is_about_temporary(context, statement.text):
+        return True
+    name = name_of_target(statement.text) or ("",)
+    return context.gateway.is_elsewhere(
+        (*name, "") if statement.object_kind == "SCHEMA" and name[1:] else name
+    )
+
+
+def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+    """Run such a statement inside a transaction, whose ROLLBACK drops what it makes; other definitions stay."""
+    connections, name = context.connections, (name_of_target(statement.text) or ("",))[-1]
+    if statement.kind is StatementKind.CREATE_TABLE:
+        run = partial(seeing_own, context, statement.text, run)
+    if name.startswith(OUR_OWN):
+        return run()
+    kind = statement.object_kind if statement.kind in _MAKING else ""
+    is_temporary = statement.is_temporary or is_about_temporary(context, statement.text)
+    with connections.transactions.beside.defining(connections.gateway, kind, name):
+        result = run()
+    if kind not in KINDS and not is_temporary:
+        context.notices.append(_STAYS)
+    return result
+
+
+@contextmanager
+def changing_definitions(
+    context: Context,
+    statement: Statement,
+    *,
+    is_own: bool = False,
+    wait: Callable[[DdlScope], object] | None = None,
+) -> Iterator[None]:
+    """While a statement changes definitions, with its table locks and the write lock. Raises errors.Error.
+
+    is_own: the session's, which need no table locks. wait: as in `Defining.lock`.
+    """
+    gateway, transactions = context.gateway, context.connections.transactions
+    if gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
+        raise takes_no_changes()  # Before anything is changed at the gateway.
+    if is_own:
+        with gateway.write_lock:
+            yield
+        return
+    from .lock_scope import scope_of  # Late: these need the planner.
+    from .transactional.statements import in_transaction
+
+    find_scope = partial(scope_of, context, statement)
+    if (transaction := transactions.explicit) is None:
+        with transactions.defining(find_scope, wait) as scope, gateway.write_lock, _noting(gateway, scope):
+            yield
+        return
+    locks = gateway.transactions.locks
+    was_global = locks.holds(transaction.id, CATALOG, Mode.EXCLUSIVE)
+    scope = transactions.definitions.lock(transaction, find_scope, wait)
+    with in_transaction(context, transaction, statement), _noting(gateway, scope):
+        yield
+    if statement.object_kind == "TABLE" and not was_global:  # Others may write while a view's state is built.
+        transactions.definitions.acquire(transaction, DdlScope().locks)
+        locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
+
+
+@contextmanager
+def _noting(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
+    """Notify the open snapshots of what the block changes, before its locks are released."""
+    before, has_succeeded = gateway.catalog, False
+    try:
+        yield
+        has_succeeded = True
+    finally:
+        changed = redefined(before, gateway.catalog)
+        if has_succeeded or gateway.catalog.version != before.version:
+            changed |= scope.changed
+        if changed:
+            gateway.transactions.note_ddl(changed)

@@ -1,0 +1,65 @@
+"""The catalog's side of DDL on distributed tables.
+
+Leaves to others: what the groups do about it (`cluster/distributed`).
+"""
+
+from __future__ import annotations
+
+from ...access.native import native_names
+from ...catalog.model import Catalog, GroupedTable, Stray, Table
+from ...errors import OperationalError
+from ...executor.context import Context
+from ...executor.layout_changes import MovedError
+from ...gateway.gateway import Gateway
+from ...gateway.shards.stub_tables import index_names
+from ...parser.classify import StatementKind
+from ...parser.statement import Statement
+from ...parser.target import name_of_target
+
+
+def alter_in_groups(context: Context, table: Table, sql: str) -> None:
+    """As `GroupDdl.alter`."""
+    if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
+        raise MovedError
+    context.group_ddl.alter(table, sql)
+
+
+def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
+    """Whether a statement drops a macro that shadows a built-in function."""
+    if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
+        return False
+    name = (name_of_target(statement.text) or ("",))[-1].lower()
+    return gateway.has_macro(name) and name in native_names().scalars
+
+
+def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
+    """Refuse such a DROP while a table moves to a group that has none yet, and so would keep its copy."""
+    moving = {group for task in gateway.catalog.resharding.unfinished for group in task.groups}
+    empty = moving.difference(*(one.groups for one in gateway.catalog.grouped.values()))
+    if empty and uncovers_built_in(gateway, statement):
+        raise OperationalError(
+            "cannot drop a macro with the name of a built-in function while a table moves between replication groups",
+            sqlstate="55006",
+            hint="Retry when the resharding has finished.",
+        )
+
+
+def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
+    """The distributed table that has an index of this name."""
+    schema, index = map(str.lower, gateway.schema_and_name(name))
+    tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
+    return next(
+        (one for one in tables if one.table.key[0] == schema and index in index_names(one.made_by)), None
+    )
+
+
+def aside_name(table: Table) -> str:
+    """What groups call a table while they still have the one that it replaces."""
+    return f"duckraft replacement {table.version}"
+
+
+def given_up(catalog: Catalog, one: GroupedTable) -> Catalog:
+    """The catalog without a table over groups, and with the note that these are to drop it."""
+    names = [one.table.name] if one.change is None else [one.table.name, aside_name(one.table)]
+    left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
+    return catalog.without_grouped(one).with_strays(catalog.strays | left)

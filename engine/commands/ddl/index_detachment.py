@@ -1,0 +1,177 @@
+"""Alterations that DuckDB refuses for the indexes of a table: these are dropped before, and made again behind.
+
+All of it is one change of the shards, so the table is never seen without its indexes. If that does not help either, the
+table is made anew (`table_rebuild.py`).
+Leaves to others: what the alteration is (`alter.py`), how shards change together (`shard_changes.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from ...catalog.model import Catalog, Table
+from ...errors import Error, IntegrityError, NotSupportedError, ProgrammingError
+from ...gateway.composed import Composed
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import indexes_of
+from ...gateway.shards.names import schema_on
+from ...parser.constraints import with_columns
+from ...parser.index_options import CONDITION
+from ...parser.lexer import significant
+from ...parser.names import folded, name_at
+from ...transactions.expression_indexes import check_indexes_made
+from ...types import quote_identifier, quote_string
+from .added_unique import AddedUnique
+from .shard_changes import Writers, change_shards
+from .table_rebuild import Rebuilt, is_refused
+from .volatile_defaults import FilledColumn
+
+_HAS_DEPENDENTS = "2BP01"
+
+
+def change_indexed(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    statements: Mapping[int, list[Composed]],
+    catalog_after: Callable[[Writers], Catalog],
+    *,
+    filled: FilledColumn | None = None,
+    name: str | None = None,
+    renamed: tuple[str, str] | None = None,
+    unique: AddedUnique | None = None,
+    rebuild: Callable[[], Rebuilt | None] = lambda: None,
+) -> None:
+    """Alter a table as `change_shards` does, whatever indexes it has. Raises errors.Error.
+
+    name: the table's new one. renamed: (old, new) of a column. unique: the key that it adds, if any. rebuild: says how
+    the table is to be made anew if DuckDB cannot alter it.
+    """
+
+    def checked(writers: Writers) -> Catalog:
+        """An index that was made again may not take rows with other values, and DuckDB says so only at its commit."""
+        # While a table has a new name that is not committed, DuckDB lists the indexes of no database.
+        if name is None and renamed is None:
+            for writer in writers.values():
+                check_indexes_made(writer)
+        return catalog_after(writers)
+
+    try:
+        change_shards(gateway, connections, statements, catalog_after, filled)
+        return
+    except (ProgrammingError, NotSupportedError) as error:
+        if not is_refused(error):
+            raise
+        refusal: Error = error
+    if refusal.sqlstate == _HAS_DEPENDENTS:
+        if unique is not None:
+            statements = {
+                home: unique.on_shard(number, statements[home][0])
+                for number, home in enumerate(table.placements)
+            }
+        around = {
+            home: _with_indexes(gateway, table, number, statements[home], name or table.name, renamed)
+            for number, home in enumerate(table.placements)
+        }
+        try:
+            change_shards(gateway, connections, around, checked, filled)
+            return
+        except (ProgrammingError, NotSupportedError) as error:
+            if not is_refused(error):
+                raise
+    anew = None if name is not None else rebuild()
+    if anew is None:
+        raise _explained(refusal)
+    copying = {
+        home: _with_indexes(gateway, table, number, anew, table.name, renamed)
+        for number, home in enumerate(table.placements)
+    }
+    try:
+        change_shards(gateway, connections, copying, checked)
+    except (ProgrammingError, IntegrityError) as error:
+        raise _explained(error) from None
+
+
+def _explained(error: Error) -> Error:
+    """The error, with what the table's foreign keys must have to do with it by now."""
+    if error.sqlstate == _HAS_DEPENDENTS:
+        error.hint = "DuckDB cannot alter a table that other tables reference. Drop their foreign keys first."
+    elif error.sqlstate == "23503":
+        error.hint = (
+            "DuckDB cannot rebuild a table that references itself. Drop the foreign key with DROP CONSTRAINT "
+            "first."
+        )
+    return error
+
+
+def _with_indexes(
+    gateway: Gateway,
+    table: Table,
+    number: int,
+    change: list[Composed] | Rebuilt,
+    name: str,
+    renamed: tuple[str, str] | None,
+) -> list[Composed]:
+    """What alters a shard of the table, between what drops its indexes and what makes them again."""
+    renaming = (name, renamed)
+    if isinstance(change, Rebuilt):
+        before, behind = around_indexes(gateway, table, number, renaming, change.keeps)
+        schema = schema_on(table.placements[number], table.schema)
+        change = list(map(_ours, change.statements(schema, table.name)))
+    else:
+        before, behind = around_indexes(gateway, table, number, renaming)
+    return [*before, *change, *behind]
+
+
+def around_indexes(
+    gateway: Gateway,
+    table: Table,
+    number: int,
+    renaming: tuple[str | None, tuple[str, str] | None] = (None, None),
+    keeps: Callable[[str], bool] = lambda _: True,
+) -> tuple[list[Composed], list[Composed]]:
+    """What drops the indexes of a shard of the table, and what makes them again.
+
+    renaming: the name that the table has by then, and (old, new) of a column. keeps: whether an index is made again.
+    """
+    name, renamed = renaming
+    with gateway.asking() as connection:
+        indexes = indexes_of(connection, table, number)
+    schema = schema_on(table.placements[number], table.schema)
+    dropping = [f"DROP INDEX {schema}.{quote_identifier(index.name)}" for index in indexes]
+    indexes = [index for index in indexes if keeps(index.sql)]
+    target = f"{schema}.{quote_identifier(name or table.name)}"
+    making = [made_again(index.sql, target, renamed) for index in indexes]
+    making += [
+        f"COMMENT ON INDEX {schema}.{quote_identifier(index.name)} IS {quote_string(index.comment)}"
+        for index in indexes
+        if index.comment is not None
+    ]
+    return list(map(_ours, dropping)), list(map(_ours, making))
+
+
+def _ours(text: str) -> Composed:
+    return Composed(((text, None),))
+
+
+def made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
+    """A CREATE INDEX on this table, which stands there by its full name; its column may have been renamed."""
+    lexemes = significant(sql.rstrip("; "))
+    at = next(index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON")
+    _, behind = name_at(lexemes, at) or ((), at + 1)
+    pieces = [sql[: lexemes[at].start], table]
+    position = lexemes[behind - 1].end
+    for before, lexeme, after in zip(
+        lexemes[behind - 1 :], lexemes[behind:], lexemes[behind + 1 :], strict=False
+    ):
+        # A field of a struct, a type or a function may have the column's name.
+        is_other = before.text == "." or before.upper == "AS" or after.text == "("
+        if renamed is not None and not is_other and folded(lexeme.identifier) == folded(renamed[0]):
+            pieces += [sql[position : lexeme.start], quote_identifier(renamed[1])]
+            position = lexeme.end
+        elif renamed is not None and before.text == CONDITION and after.string is not None:
+            condition = with_columns(after.string, {renamed[0].lower(): quote_identifier(renamed[1])})
+            pieces += [sql[position : after.start], quote_string(condition)]
+            position = after.end
+    return "".join(pieces) + sql[position : lexemes[-1].end]

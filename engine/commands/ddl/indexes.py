@@ -1,0 +1,196 @@
+"""CREATE INDEX and DROP INDEX. For a table with bare shards they change only the catalog.
+
+A legacy table has a DuckDB index on each shard. DuckDB has no partial indexes, and sees one shard. So there the index
+of a global key covers all rows and is not unique; the catalog has the key.
+Leaves to others: how the shards change together (`shard_changes.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.model import Catalog, KeyKind, Table
+from ...errors import ProgrammingError
+from ...executor.context import Context
+from ...gateway.composed import Composed
+from ...gateway.connections import SessionConnections
+from ...gateway.constraints.checks import check_unique
+from ...gateway.constraints.enforced_keys import unique_of
+from ...gateway.constraints.finder import Finder
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
+from ...gateway.shards.names import shard_table
+from ...parser.constraints import blanked, index_clause, indexed_columns
+from ...parser.lexer import significant
+from ...parser.names import name_at, object_name
+from ...parser.table_lists import dropped_names
+from ...storage import duck
+from ...types import quote_identifier
+from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
+from .distributed_tables import alter_in_groups, with_index
+from .foreign_keys import without_keys_on
+from .shard_changes import change_shards
+from .unique_keys import check_index, free_name, is_global_index, key_of_index
+
+
+def create_index(context: Context, sql: str) -> Result:
+    """Run a CREATE INDEX. The caller holds the write lock. Raises errors.Error."""
+    gateway, connections, lexemes = context.gateway, context.connections, significant(sql)
+    at = next((index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), len(lexemes))
+    found = name_at(lexemes, at)
+    table = gateway.find_listed(found[0]) if found is not None else None
+    if found is None or table is None:
+        duck.execute(connections.gateway, sql)
+        return Result((), "CREATE INDEX")
+    words = [lexeme.upper for lexeme in lexemes[:at]]
+    name = object_name(sql, "INDEX")[-1]
+    index = table.schema, name
+    is_local = gateway.catalog.table_with_index(*index) or homes_of_index(
+        gateway.instance, gateway.catalog, index
+    )
+    if is_local or with_index(gateway, index):
+        if "EXISTS" in words:
+            return Result((), "CREATE INDEX")
+        raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
+    sql, keyed = _without_kept_key(gateway, connections, table, sql)
+    if table.is_distributed:
+        if keyed is not table:
+            gateway.views.publish(gateway.catalog.with_table(keyed))
+        alter_in_groups(context, table, sql)
+        return Result((), "CREATE INDEX")
+    start, end = lexemes[at].start, lexemes[found[1] - 1].end
+    if table.has_bare_shards:
+        create = Composed(((sql[:start], 0), (quote_identifier(table.name), None), (sql[end:], end)))
+        _create_in_catalog(context, keyed, name, create)
+        return Result((), "CREATE INDEX")
+    statements = {
+        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
+        for number, home in enumerate(table.placements)
+    }
+    _change(
+        gateway,
+        connections,
+        statements,
+        gateway.catalog if keyed is table else gateway.catalog.with_table(keyed),
+    )
+    return Result((), "CREATE INDEX")
+
+
+def _create_in_catalog(context: Context, table: Table, name: str, create: Composed) -> None:
+    gateway = context.gateway
+    definition, is_local_key = definition_of(gateway, table, create)
+    table = with_catalog_index(table, name, definition, is_local_key=is_local_key)
+    if is_local_key and (key := table.unique_keys[-1]).expressions:
+        gateway.transactions.show()
+        with gateway.asking(about_rows=False) as connection:
+            for shard in range(len(table.placements)):
+                check_local_index(gateway, connection, table, key, shard)
+    elif is_local_key:
+        check_unique(Finder(gateway, context.connections), unique_of(gateway, table, key))
+    gateway.views.publish(gateway.catalog.with_table(table))
+
+
+def _without_kept_key(
+    gateway: Gateway, connections: SessionConnections, table: Table, sql: str
+) -> tuple[str, Table]:
+    """A CREATE INDEX as the shards get it, and the table with the unique key that they cannot keep, if it is one.
+
+    Raises errors.Error, also if the rows violate that key.
+    """
+    lexemes = significant(sql)
+    clause = index_clause(sql, lexemes)
+    if clause is None:
+        return sql, table
+    unique = next((one for one in lexemes[:4] if one.upper == "UNIQUE"), None)
+    if unique is not None and is_global_index(table, clause):
+        name = object_name(sql, "INDEX")[-1]
+        key = key_of_index(gateway, table, free_name(table, name, name), clause)
+        check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
+        sql, table = (
+            blanked(sql, [(unique.start, unique.end)]),
+            replace(table, unique_keys=(*table.unique_keys, key)),
+        )
+    elif clause.condition:
+        check_index(gateway, table, clause)
+    return sql[: clause.end], table
+
+
+def drop_index(context: Context, sql: str) -> Result:
+    """Drop an index on every shard that has it. The caller holds the write lock. Raises errors.Error."""
+    gateway, connections, name = context.gateway, context.connections, object_name(sql, "INDEX")
+    distributed = with_index(gateway, name)
+    place = None if gateway.is_elsewhere(name) else gateway.schema_and_name(name)
+    bare = None if place is None else gateway.catalog.table_with_index(*place)
+    homes = {} if place is None or bare else homes_of_index(gateway.instance, gateway.catalog, place)
+    if not (bare or homes or distributed) or len(dropped_names(sql) or ()) > 1:
+        duck.execute(connections.gateway, sql)  # Which says what is wrong.
+        return Result((), "DROP INDEX")
+    statements = {
+        number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
+    }
+    cascade = "CASCADE" in (lexeme.upper for lexeme in significant(sql)[-2:])
+    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=cascade)
+    if bare is not None:
+        gateway.views.publish(catalog.with_table(without_catalog_index(catalog.tables[bare.key], name[-1])))
+    elif distributed is None:
+        _change(gateway, connections, statements, catalog)
+    else:
+        if catalog is not gateway.catalog:
+            gateway.views.publish(catalog)
+        alter_in_groups(context, distributed.table, sql)
+    return Result((), "DROP INDEX")
+
+
+def drop_unique_index(context: Context, table: Table, name: str) -> bool:
+    """Drop the index that keeps a unique key of a table; whether there is one of this name. Raises errors.Error."""
+    if _unique_columns(context.gateway, table, name) is None:
+        return False
+    drop_index(context, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}")
+    return True
+
+
+def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) -> Catalog:
+    """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
+    catalog = gateway.catalog
+    parents = {key.parent_key for table in catalog.listed_tables() for key in table.foreign_keys}
+    for table in catalog.listed_tables():
+        if table.key[0] == name[0].lower() and (table.unique_keys or table.key in parents):
+            columns = _unique_columns(gateway, table, name[1])
+            if columns is not None:
+                break
+    else:
+        return catalog
+    table = without_catalog_index(table, name[1])
+    catalog = catalog.with_table(table)
+    others = [key.columns for key in table.unique_keys if key.is_plain] + keys_of(gateway.instance, table)
+    unique = {column.lower() for column in columns}
+    if any(unique == {column.lower() for column in other} for other in others):
+        return catalog
+    return without_keys_on(catalog, table, unique.__eq__, f'"{name[1]}"', cascade=cascade)
+
+
+def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...] | None:
+    """The columns that an index of a table keeps unique for all rows; None if it is no unique index."""
+    for key in table.unique_keys:
+        if key.kind is KeyKind.INDEX and key.name.lower() == name.lower():
+            return key.columns if key.is_plain else ()
+    indexes = indexes_of(gateway.instance, table)
+    found = [index for index in indexes if index.is_unique and index.name.lower() == name.lower()]
+    return indexed_columns(found[0].sql) if found else None
+
+
+def _change(
+    gateway: Gateway, connections: SessionConnections, statements: dict[int, list[Composed]], catalog: Catalog
+) -> None:
+    """Change the shards, and have the catalog take the tables of this one."""
+    before = gateway.catalog.version
+    change_shards(
+        gateway,
+        connections,
+        statements,
+        lambda _: replace(
+            gateway.catalog, tables=catalog.tables, grouped=catalog.grouped, version=catalog.version + 1
+        ),
+    )
+    gateway.views.show_since(before)

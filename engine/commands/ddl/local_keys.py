@@ -1,0 +1,90 @@
+"""Turns the declarations of local keys into catalog entries, for tables with bare shards.
+
+`gateway/shards/declarations.py` does the reverse. Validating a key, and checking the rows against it, are out of scope.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from ...catalog.declarations import LocalDeclaration
+from ...catalog.model import KeyKind, Table, UniqueKey
+from ...gateway.shards.definitions import default_name
+from ...parser.constraints import UniqueClause, is_of_table, items_of, spans_of, without_unique_keys
+from ...parser.lexer import significant
+from .constraint_names import some_names
+
+
+def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
+    """Move the keys of a valid column list, which must all be local, into the table. Returns both.
+
+    The table's `constraint_names` are those of the list, before and after.
+    """
+    bare_sql, clauses = without_unique_keys(columns_sql, lambda _: True)
+    table = replace(table, has_bare_shards=True)
+    if not clauses:
+        return table, columns_sql
+    items = items_of(significant(columns_sql)[:-1])
+    checks = [start for item in items for start, _ in spans_of(item, "CHECK")]
+    required = {item[0].identifier.lower(): at for item in items for at, _ in spans_of(item, "NOT", "NULL")}
+    of_table = {item[0].start for item in items if is_of_table(item)}
+    names = dict(
+        zip(sorted([*checks, *(one.start for one in clauses)]), table.constraint_names, strict=False)
+    )
+    keys = [
+        local_key(
+            table,
+            replace(clause, name=names.get(clause.start)),
+            LocalDeclaration(
+                is_inline=clause.start not in of_table,
+                checks_before=sum(at < clause.start for at in checks),
+                not_nulls_before=sum(at < clause.start for at in required.values()),
+            ),
+            required,
+        )
+        for clause in clauses
+    ]
+    of_checks = some_names(names.get(at, "") for at in checks)
+    return replace(table, unique_keys=(*keys, *table.unique_keys), constraint_names=of_checks), bare_sql
+
+
+def local_key(
+    table: Table, clause: UniqueClause, place: LocalDeclaration, required: Collection[str]
+) -> UniqueKey:
+    """Return the key of a clause. required: the folded names of the columns that are NOT NULL without it."""
+    kind, columns = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, spelled(table, clause.columns)
+    implied = tuple(
+        at for at, name in enumerate(columns) if clause.is_primary and name.lower() not in required
+    )
+    declaration = replace(place, is_named=bool(clause.name), implied_not_null=implied)
+    return UniqueKey(
+        clause.name or default_name(table.name, kind, columns), kind, columns, declaration=declaration
+    )
+
+
+def spelled(table: Table, columns: Sequence[str]) -> tuple[str, ...]:
+    """Return column names in the table's spelling, and an empty name for anything else."""
+    known = {column.name.lower(): column.name for column in table.columns}
+    return tuple(known.get(name.lower(), "") for name in columns)
+
+
+def with_name(key: UniqueKey, name: str) -> UniqueKey:
+    """Return a key with a name that the user has chosen."""
+    return replace(key, name=name, declaration=key.declaration and replace(key.declaration, is_named=True))
+
+
+def with_default_names(table: Table) -> Table:
+    """Return a table whose unnamed local keys are called after its current name and columns."""
+    keys = (
+        replace(key, name=default_name(table.name, key.kind, key.columns))
+        if key.declaration and not key.declaration.is_named
+        else key
+        for key in table.unique_keys
+    )
+    return replace(table, unique_keys=tuple(keys))
+
+
+def without_local_keys(table: Table) -> Table:
+    """Return a table as the catalog has it when DuckDB or the replication groups have its local keys and indexes."""
+    return replace(table, unique_keys=table.declared_global_keys, indexes=(), has_bare_shards=False)

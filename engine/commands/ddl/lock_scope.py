@@ -1,0 +1,161 @@
+"""Decides what a DDL statement locks.
+
+DDL locks only the objects that it changes, because the users of a view, foreign key or trigger lock all the tables
+behind it (`executor/used_tables.py`). It excludes all other transactions if it replaces or drops a macro or a type, or
+shadows a built-in function: defaults, checks and the WAL may name these, and the WAL is cleared by a checkpoint, which
+DuckDB cannot write while other transactions are open. So does any statement that is not recognized here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Set
+from dataclasses import replace
+
+from ...access.native import native_names
+from ...catalog import capture
+from ...catalog.model import Definition, Sequence
+from ...catalog.triggers import triggers_of
+from ...catalog.uncommitted import Key
+from ...executor.context import Context
+from ...executor.used_tables import Name, key_of, read_by
+from ...gateway.connections.reach import sayer
+from ...gateway.connections.table_locks import DdlScope
+from ...gateway.gateway import Gateway
+from ...gateway.participants.markers import GLOBAL_FENCE, TABLE_FENCE
+from ...gateway.shards.definitions import linked_tables, owners_of_index
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.references import references
+from ...parser.statement import Statement
+from ...parser.table_lists import dropped_names
+from ...parser.target import name_of_target
+from .alter import action_of, renamed_table
+from .distributed_tables import with_index
+from .objects import is_named_in_logs
+from .renewed_indexes import tables_naming
+from .sequences import dependents_of
+
+_GLOBAL = DdlScope(is_global=True)
+_CALLED = frozenset({"MACRO", "FUNCTION", "MACRO TABLE", "FUNCTION TABLE", "TYPE"})
+
+
+def scope_of(context: Context, statement: Statement) -> DdlScope:
+    """Return what a statement locks by the current catalog. Raises errors.Error."""
+    gateway = context.gateway
+    scope = _own_scope(context, statement)
+    changed = set(scope.changed)
+    if (transaction := context.connections.transactions.explicit) is not None:
+        # Its rows are committed before the DDL, and a rollback restores these tables from copies.
+        changed |= context.connections.transactions.definitions.written(transaction)
+    tables = gateway.catalog.tables
+    if any(key in tables and not tables[key].has_bare_shards for key in changed):
+        # DuckDB changes both ends of a foreign key of its own, which only tables of early releases have.
+        with gateway.asking(about_rows=False) as connection:
+            linked = linked_tables(connection)
+        changed |= linked if linked & changed else set()
+    return replace(scope, changed=changed)
+
+
+def _own_scope(context: Context, statement: Statement) -> DdlScope:
+    gateway, name = context.gateway, name_of_target(statement.text) or ("",)
+    words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
+    kind = {StatementKind.ALTER: words[1:2], StatementKind.COMMENT: words[2:]}.get(statement.kind)
+    about = statement.object_kind if kind is None else "".join(kind)
+    if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
+        return DdlScope()
+    if about == "SCHEMA":
+        return _of_schema(gateway, name[-1].lower()) if statement.kind is StatementKind.DROP else DdlScope()
+    if about in ("TABLE", "COLUMN", "VIEW", "TRIGGER") or statement.kind is StatementKind.CREATE_INDEX:
+        return _of_relations(context, statement, name)
+    if gateway.is_elsewhere(name):
+        return DdlScope()
+    if about == "INDEX":
+        return DdlScope(_owners(gateway, name))
+    if statement.kind is StatementKind.COMMENT:
+        return DdlScope()
+    if about == "SEQUENCE":
+        sequence = gateway.catalog.sequence(*key_of(gateway, name))
+        is_kept = statement.kind is StatementKind.CREATE_SEQUENCE and not statement.or_replace
+        return DdlScope(set() if sequence is None or is_kept else _drawing(gateway, [sequence]))
+    return _of_called(gateway, statement, name) if about in _CALLED else _GLOBAL
+
+
+def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScope:
+    """Return the scope of DDL on tables or views, or on their columns, indexes or triggers."""
+    gateway, text = context.gateway, statement.text
+    drops_tables = statement.kind is StatementKind.DROP and statement.object_kind == "TABLE"
+    changed = _keys(gateway, (drops_tables and dropped_names(text)) or [name])
+    if statement.kind is StatementKind.CREATE_TABLE and not statement.or_replace:
+        if any(gateway.catalog.listed_table(*key) for key in changed):
+            return DdlScope()  # The statement fails or does nothing.
+    elif (new_name := renamed_table(action_of(text))) is not None:
+        changed |= {(schema, new_name.lower()) for schema, _ in changed}
+    parents = [one.name for one in references(significant(text)).names if one.is_parent]
+    frozen = _keys(gateway, parents)
+    frozen |= {(schema, one[0].lower()) for schema, _ in changed for one in parents if not one[1:]}
+    transaction = context.connections.transactions.explicit
+    if statement.kind is StatementKind.CREATE_TABLE and transaction and not transaction.isolation.sees_anew:
+        frozen |= read_by(context, text).read  # Its query runs outside the snapshot, and takes no row locks.
+    # Creating or dropping a delta table changes what the writers of another table capture.
+    is_global = any(schema == capture.SCHEMA for schema, _ in changed)
+    return DdlScope(changed, {key for key in frozen if gateway.catalog.listed_table(*key)}, is_global)
+
+
+def _of_schema(gateway: Gateway, schema: str) -> DdlScope:
+    """Return the scope of DROP SCHEMA."""
+    catalog = gateway.catalog
+    definitions = [one for one in catalog.definitions if one.key[1] == schema and one.kind != "SCHEMA"]
+    changed = {table.key for table in catalog.listed_tables() if table.key[0] == schema}
+    changed |= {one.key[1:] for one in definitions if one.kind == "VIEW"}
+    changed |= _drawing(gateway, [one for one in catalog.sequences if one.key[0] == schema])
+    return DdlScope(changed, is_global=schema == capture.SCHEMA or any(map(is_named_in_logs, definitions)))
+
+
+def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
+    """Return the scope of DDL on a macro or a type."""
+    key, is_type = key_of(gateway, name), statement.object_kind == "TYPE"
+    if statement.kind is StatementKind.ALTER or key[1] == GLOBAL_FENCE:
+        return _GLOBAL
+    if key[1] == TABLE_FENCE:
+        return DdlScope()
+    kinds = ("TYPE",) if is_type else ("MACRO", "MACRO TABLE")
+    if any(one.kind in kinds and one.key[1:] == key for one in gateway.catalog.definitions):
+        return _GLOBAL if statement.kind is StatementKind.DROP or statement.or_replace else DdlScope()
+    if statement.kind is StatementKind.DROP:
+        return DdlScope()
+    if not is_type:
+        native = native_names()
+        if gateway.has_foreign_functions or key[1] in native.scalars or key[1] in native.tables:
+            return _GLOBAL
+    # An index may still name an earlier one of this name.
+    return DdlScope(
+        {table.key for table in tables_naming(gateway, Definition(kinds[0], *key, statement.text))}
+    )
+
+
+def _owners(gateway: Gateway, index: Name) -> set[Key]:
+    """Return the table that has an index, if one does."""
+    schema, name = key_of(gateway, index)
+    with gateway.asking(about_rows=False) as connection:
+        owners = {table.key for table in owners_of_index(connection, gateway.catalog, (schema, name))}
+    if (distributed := with_index(gateway, index)) is not None:
+        owners.add(distributed.table.key)
+    in_schema = (table for table in gateway.catalog.listed_tables() if table.key[0] == schema)
+    return owners | {
+        table.key for table in in_schema for key in table.declared_global_keys if key.name.lower() == name
+    }
+
+
+def _drawing(gateway: Gateway, sequences: Iterable[Sequence]) -> Set[Key]:
+    """Return these sequences, and the tables whose defaults or triggers draw from them."""
+    catalog, keys = gateway.catalog, set[Key]()
+    for sequence in sequences:
+        with gateway.write_lock:
+            keys |= {sequence.key, *(table.key for table in dependents_of(gateway, sequence))}
+        calling = (one for one in triggers_of(catalog) if sayer(one.definition.sql, catalog)(sequence.name))
+        keys |= {(one.table[1], one.table[2]) for one in calling}
+    return keys
+
+
+def _keys(gateway: Gateway, names: Iterable[Name]) -> set[Key]:
+    return {key_of(gateway, name) for name in names if not gateway.is_elsewhere(name)}

@@ -1,0 +1,182 @@
+"""Views, macros, types and schemas: made at the gateway, and kept as text for the next time the database opens.
+
+Promises: what the catalog keeps and what the gateway has change together or not at all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from ...admin.system_tables.protection import check_may_create_in
+from ...catalog.model import Catalog, Definition
+from ...errors import NotSupportedError, OperationalError, ProgrammingError
+from ...gateway.connections import SessionConnections
+from ...gateway.fixed_names import KnownNames, fixed, mentioning
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.participants.markers import TABLE_FENCE
+from ...gateway.results.result import Result
+from ...parser.bodies import definition_kind
+from ...parser.names import check_spelling, object_name
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import Parameters, quote_identifier
+from .renewed_indexes import indexes_renewed
+
+_TAGS = {"MACRO TABLE": "MACRO"}
+
+
+def create_definition(
+    gateway: Gateway,
+    connections: SessionConnections,
+    statement: Statement,
+    parameters: Parameters,
+) -> Result:
+    """Run a CREATE VIEW, MACRO, FUNCTION, TYPE or SCHEMA. The caller holds the write lock. Raises errors.Error."""
+    sql = statement.text
+    kind = definition_kind(sql, statement.object_kind)
+    tag = f"CREATE {_TAGS.get(kind, kind)}"
+    name = object_name(sql, statement.object_kind)
+    if kind == "VIEW" and not statement.is_temporary and gateway.find_listed(name) is not None:
+        raise ProgrammingError(
+            f'Existing object "{name[-1]}" is a table, not a view',
+            sqlstate="42809",
+            hint="Use DROP TABLE to remove it first.",
+        )
+    if kind == "SCHEMA" and gateway.directory is not None and _is_nested(gateway, name):
+        raise NotSupportedError(
+            "nested schemas are not supported",
+            hint=f"Use the name {quote_identifier('_'.join(name[-2:]))} instead.",
+        )
+    if statement.is_temporary or is_elsewhere(gateway, kind, name):
+        duck.execute(connections.gateway, sql, parameters)
+        return Result((), tag)
+    schema, last = _place(gateway, kind, name)
+    check_may_create_in(last if kind == "SCHEMA" else schema)
+    definition = Definition(kind, schema, last, sql)
+    same = [known.name for known in gateway.catalog.definitions if known.key == definition.key]
+    check_spelling(last, same)
+    if same and statement.if_exists:
+        return Result((), tag)
+
+    def catalog_after() -> Catalog:
+        _fix_names(gateway, connections.gateway, definition)
+        text = _type_text(connections.gateway, schema, last) if kind == "TYPE" else sql
+        catalog = gateway.catalog.without_comments(kind, schema, last)
+        return catalog.with_definition(replace(definition, sql=text))
+
+    with indexes_renewed(gateway, connections, definition):
+        if same and statement.or_replace:
+            gateway.views.forget_waiting(definition.key)
+            finish_logs(gateway, [definition])
+        run_and_publish(gateway, connections, sql, parameters, catalog_after)
+    gateway.views.make_definitions()
+    return Result((), tag)
+
+
+def drop_definition(gateway: Gateway, connections: SessionConnections, sql: str, kind: str) -> Result:
+    """Run a DROP of a view, macro, function or type, or of what DuckDB alone knows. The caller holds the write lock."""
+    name = object_name(sql, kind.split()[-1] if kind else "")
+    stored = {"FUNCTION": "MACRO", "FUNCTION TABLE": "MACRO TABLE"}.get(kind, kind)
+    tag = f"DROP {_TAGS.get(stored, stored)}"
+    if is_elsewhere(gateway, kind, name):
+        duck.execute(connections.gateway, sql)
+        return Result((), tag)
+    schema, last = _place(gateway, stored, name)
+    if stored == "VIEW" and gateway.catalog.listed_table(schema, last) is not None:
+        raise ProgrammingError(
+            f'"{last}" is not a view', sqlstate="42809", hint=f"Use DROP TABLE {quote_identifier(last)}."
+        )
+    changed = gateway.catalog.without_definition(stored, schema, last)
+    if gateway.views.forget_waiting((stored, schema.lower(), last.lower())):
+        gateway.catalogs.publish(changed)
+        return Result((), tag)
+    gone = [each for each in gateway.catalog.definitions if each not in changed.definitions]
+    finish_logs(gateway, gone)
+    run_and_publish(gateway, connections, sql, None, (lambda: changed) if gone else None)
+    return Result((), tag)
+
+
+def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
+    """Before definitions go: bring into the shards' files what could not be run again without them after a crash.
+
+    Raises errors.Error: 55006 while a reader is in the way of that.
+    """
+    needed = [known for known in gone if is_named_in_logs(known)]
+    if not needed:
+        return
+    try:
+        gateway.transactions.checkpoint()
+    except OperationalError as error:
+        if error.sqlstate != "55006":
+            raise
+        raise OperationalError(
+            f'{needed[0].kind.lower()} "{needed[0].name}" may be needed for crash recovery while other '
+            "sessions read older row versions",
+            sqlstate="55006",
+            hint="Retry after the open results have been fully read or closed. SHOW TRANSACTIONS lists them.",
+            retryable=True,
+        ) from error
+
+
+def is_named_in_logs(definition: Definition) -> bool:
+    """Whether the shards' logs may name it: a CREATE TABLE such a type, or an ALTER a macro that it calls."""
+    return definition.kind in ("TYPE", "MACRO") and definition.name != TABLE_FENCE
+
+
+def run_and_publish(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    catalog_after: Callable[[], Catalog] | None,
+) -> None:
+    """Run the user's text at the gateway; it takes effect only if the catalog that follows from it was saved.
+
+    catalog_after: called when the text has run and is not committed; None if it leaves the catalog as it is.
+    """
+    connection = connections.gateway
+    duck.execute(connection, "BEGIN")
+    try:
+        duck.execute(connection, sql, parameters)
+        if catalog_after is not None:
+            gateway.catalogs.publish(catalog_after())
+    except BaseException:
+        duck.clean_up(connection, "ROLLBACK")
+        raise
+    duck.execute(connection, "COMMIT")
+
+
+def _fix_names(gateway: Gateway, connection: duck.Connection, definition: Definition) -> None:
+    """Make anew what its user's text has just made, if its names could mean something else in another session."""
+    (known,) = mentioning(connection, [definition])
+    statements = fixed(connection, KnownNames.of(gateway.catalog), known)
+    if statements != [definition.sql]:
+        name = f"{HOME}.{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"
+        duck.execute(connection, f"DROP {definition.kind} {name}")
+        for statement in statements:
+            duck.execute(connection, statement)
+
+
+def _type_text(connection: duck.Connection, schema: str, name: str) -> str:
+    """The text that makes this type again, whatever becomes of the query or of the types that it was made from."""
+    qualified = f"{HOME}.{quote_identifier(schema)}.{quote_identifier(name)}"
+    described = duck.rows(connection, f"DESCRIBE SELECT CAST(NULL AS {qualified})")[0][1]
+    return f"CREATE TYPE {qualified} AS {described}"
+
+
+def _place(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[str, str]:
+    """(schema, name) under which the catalog keeps it; schemas are kept as if they were in main."""
+    return ("main", name[-1]) if kind == "SCHEMA" else gateway.schema_and_name(name)
+
+
+def _is_nested(gateway: Gateway, name: tuple[str, ...]) -> bool:
+    """Whether the name of a schema begins with that of a schema of this database."""
+    parts = name[1:] if name[0].lower() == HOME and len(name) > 1 else name
+    return len(parts) > 1 and gateway.has_schema(parts[0])
+
+
+def is_elsewhere(gateway: Gateway, kind: str, name: tuple[str, ...]) -> bool:
+    """Whether a definition is in another database than this one."""
+    return gateway.is_elsewhere((*name, "") if kind == "SCHEMA" and len(name) > 1 else name)

@@ -1,0 +1,131 @@
+"""Indexes on expressions that a macro or a type of the user's is in: made again when that gets another meaning.
+
+DuckDB looks for the entry of a row that goes by what the expression says by then. With another one than the entry was
+made with, a DELETE ended the whole instance, and again whenever the log was read.
+An index of the catalog stores no entries. If it is unique, the rows are checked against the new meaning first.
+Leaves to others: a macro or a type that is gone; its tables take no changes until it is back or the index is dropped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from ...catalog.model import Definition, KeyKind, Table, UniqueKey
+from ...errors import DataError, Error, IntegrityError, ProgrammingError
+from ...gateway.composed import Composed
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import texts_of, texts_of_indexed
+from ...parser.lexer import significant
+from ...storage import duck
+from .catalog_indexes import check_local_index, without_catalog_index
+from .index_detachment import around_indexes
+from .shard_changes import change_shards
+
+_DROPPED = (
+    "Indexes that use {} were dropped because they cannot be built with its new definition. Correct the definition or "
+    "the rows, then recreate the indexes."
+)
+
+
+@contextmanager
+def indexes_renewed(
+    gateway: Gateway, connections: SessionConnections, definition: Definition
+) -> Iterator[None]:
+    """While a definition is made or replaced. Raises errors.Error, also if an index cannot be made again.
+
+    That one is gone then. The caller holds the write lock.
+    """
+    tables = tables_naming(gateway, definition)
+    bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
+    with _verified(gateway, bare, definition), _rebuilt(gateway, connections, legacy, definition):
+        yield
+
+
+@contextmanager
+def _rebuilt(
+    gateway: Gateway, connections: SessionConnections, tables: Sequence[Table], definition: Definition
+) -> Iterator[None]:
+    """Drop the indexes of legacy tables before the block, and create them again after it."""
+    dropping: dict[int, list[Composed]] = {}
+    making: dict[int, list[Composed]] = {}
+    for table in tables:
+        for number, home in enumerate(table.placements):
+            before, behind = around_indexes(gateway, table, number)
+            dropping.setdefault(home, []).extend(before)
+            making.setdefault(home, []).extend(behind)
+    if not dropping:
+        yield
+        return
+    change_shards(gateway, connections, dropping, lambda _: gateway.catalog.next_version())
+    try:
+        yield
+    finally:
+        try:
+            change_shards(gateway, connections, making, lambda _: gateway.catalog.next_version())
+        except Error as error:
+            error.hint = _DROPPED.format(definition.name)
+            raise
+
+
+@contextmanager
+def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition) -> Iterator[None]:
+    """Drop the unique indexes of the catalog that the block's definition breaks, and raise the reason after it."""
+    catalog, failure = gateway.catalog, None
+    for table in tables:
+        for key in _local_indexes(table):
+            if (error := _violation(gateway, table, key, definition)) is not None:
+                catalog = catalog.with_table(without_catalog_index(catalog.tables[table.key], key.name))
+                failure = error
+    if failure is None:
+        yield
+        return
+    gateway.views.publish(catalog)  # First, so that no crash leaves a key that the rows violate.
+    try:
+        yield
+    except Error as refusal:
+        refusal.hint = _DROPPED.format(definition.name)
+        raise
+    failure.hint = _DROPPED.format(definition.name)
+    raise failure
+
+
+def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Definition) -> Error | None:
+    """Return why a unique index would not hold with a new definition. Raises errors.Error if that is invalid."""
+    gateway.transactions.show()
+    with gateway.asking(about_rows=False) as connection:
+        duck.execute(connection, "BEGIN")  # Closing the connection rolls back.
+        duck.execute(connection, definition.sql)
+        try:
+            for shard in range(len(table.placements)):
+                check_local_index(gateway, connection, table, key, shard)
+        except (DataError, IntegrityError, ProgrammingError) as error:
+            return error
+    return None
+
+
+def _local_indexes(table: Table) -> list[UniqueKey]:
+    return [key for key in table.local_keys if key.kind is KeyKind.INDEX]
+
+
+def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
+    """The tables with indexes that name it, or whose generated columns may do so."""
+    if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
+        return []
+    names = {definition.name.lower()}
+    others = [(known.name.lower(), _identifiers(known.sql)) for known in gateway.catalog.definitions]
+    while more := {name for name, used in others if used & names} - names:
+        names |= more  # One macro may call another.
+    with gateway.asking() as connection:
+        texts = texts_of_indexed(connection)
+        keyed = [table for table in gateway.catalog.ready_tables() if _local_indexes(table)]
+        for key, text in texts_of(connection, keyed).items():
+            indexes = _local_indexes(gateway.catalog.tables[key])
+            texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
+    found = {(schema.lower(), table.lower()) for schema, table, text in texts if _identifiers(text) & names}
+    return [table for table in gateway.catalog.ready_tables() if table.key in found]
+
+
+def _identifiers(sql: str) -> set[str]:
+    return {lexeme.identifier.lower() for lexeme in significant(sql)}

@@ -1,0 +1,411 @@
+"""CREATE, ALTER and DROP of users and roles, GRANT, REVOKE, and OWNER TO.
+
+Promises: a statement does all that it says or nothing, and holds for the next statement of every session. Whoever has
+MANAGE USERS gives no right on the system that it does not have, and changes no role that has one more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from itertools import product
+from typing import Any
+
+from ...access.login import check_exposure
+from ...access.rights import Right
+from ...access.roles import BACKUP_ROLE, NO_USER, RELATION, Access, Object, Role
+from ...access.statements import (
+    AccessStatement,
+    AlterRole,
+    ChangeOwner,
+    CreateRole,
+    DropRoles,
+    GrantOfAll,
+    GrantOnNew,
+    GrantOnSystem,
+    GrantOnTables,
+    GrantRoles,
+    SetForRole,
+    parse_access,
+)
+from ...access.verifiers import Verifier
+from ...catalog.model import Catalog
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...executor.uncommitted_ddl import all_committed
+from ...gateway.own_settings import OWN
+from ...gateway.results.result import Result
+from ...gateway.table_format import check_upgraded
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import Parameters
+from .definitions import changing_definitions
+
+_SELF = frozenset({"password"})
+"""What every role may change of itself."""
+_OTHER_KINDS = {
+    "FUNCTION": "MACRO",
+    "MACRO": "MACRO",
+    "MACRO TABLE": "MACRO TABLE",
+    "TYPE": "TYPE",
+    "SCHEMA": "SCHEMA",
+}
+
+
+def change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement about roles. Raises errors.Error."""
+    if parameters is not None:
+        raise ProgrammingError(
+            "role statements take no parameters",
+            sqlstate="42P02",
+            hint="Write the password or its verifier as a literal. It is not shown to other users.",
+        )
+    change = parse_access(statement.text)
+    in_transaction = context.connections.transactions.explicit is not None
+    is_of_objects = isinstance(change, GrantOnTables | GrantOnNew | GrantOfAll | ChangeOwner)
+    if in_transaction and not is_of_objects:
+        raise NotSupportedError(
+            "cannot change roles or system privileges inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first. Each role statement runs in its own transaction.",
+        )
+    control = context.gateway.access
+    if not is_of_objects:
+        control = control.of_roles
+    everything = control.may_everything(context.client)
+    who = None if everything else context.client.user
+
+    def changed(access: Access) -> Access:
+        if who is not None and control.has_users:
+            control.check_same(context.client)  # Whoever it was may be gone since the statement began.
+        after = _Change(context.gateway.catalog, access, who).after(context, change)
+        _check_built_in(access, after)
+        if who is not None and (option := after.raised_allowance(access, context.client.identity)):
+            raise _denied(f"a role cannot raise its own {option}")
+        if after.has_quotas and not access.has_quotas:
+            check_upgraded(context.gateway, "limit or prioritize", "roles")
+        if access.has_users and context.gateway.server is not None:
+            addresses = [listener.address for listener in context.gateway.server.listeners()]
+            check_exposure(map(_host, addresses), after.has_users, told=False)
+        return after
+
+    # Made before the lock is taken: a verifier takes a while, and is to.
+    change = _with_verifier(change)
+    if isinstance(change, SetForRole) and change.setting is not None and change.value is not None:
+        change = replace(change, value=_checked(context, change.setting, change.value))
+    if not is_of_objects:
+        control.change(changed)
+    elif in_transaction:
+        changed(control.rules)  # Who may not, does not keep other DDL waiting either.
+        with changing_definitions(context, statement):
+            control.change(changed)
+    else:
+        with all_committed(context):  # Else another's ROLLBACK would undo this, too.
+            control.change(changed)
+    verb = significant(statement.text)[0].upper
+    if isinstance(change, ChangeOwner):
+        return Result((), f"ALTER {change.kind}")
+    if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):
+        return Result((), "ALTER DEFAULT PRIVILEGES")
+    return Result((), verb if verb in ("GRANT", "REVOKE") else f"{verb} ROLE")
+
+
+def _check_built_in(before: Access, after: Access) -> None:
+    """Refuse a change of the built-in role itself."""
+    name = BACKUP_ROLE.name
+    if after.find(name) != BACKUP_ROLE and (before.find(name) or after.find(name)):
+        raise ProgrammingError(
+            f'cannot modify built-in role "{name}"',
+            sqlstate="42939",
+            hint="Use GRANT BACKUP ON SYSTEM to give its privilege to another role.",
+        )
+
+
+def _host(address: str) -> str:
+    """What stands before the port; of a unix socket its path."""
+    return address.removeprefix("unix:") if address.startswith("unix:") else address.rpartition(":")[0]
+
+
+def _with_verifier(statement: AccessStatement) -> AccessStatement:
+    if not isinstance(statement, (CreateRole, AlterRole)) or "password" not in statement.changes:
+        return statement
+    password = statement.changes["password"]
+    verifier = None if not password else Verifier.parse(password) or Verifier.of(password)
+    return replace(statement, changes={**statement.changes, "password": verifier})
+
+
+def _checked(context: Context, name: str, value: str) -> str:
+    """The value of a setting as a role keeps it. Raises ProgrammingError."""
+    if name in OWN and not OWN[name].is_global:
+        return OWN[name].checked(value)
+    if name == "timezone":
+        with context.connections.reader(None) as connection:
+            zones = duck.rows(
+                connection,
+                "SELECT name FROM system.main.pg_timezone_names() WHERE system.main.lower(name) = ?",
+                [value.lower()],
+            )
+        if not zones:
+            raise ProgrammingError(
+                f'invalid value for "timezone": "{value}"',
+                sqlstate="22023",
+                hint="Use a time zone name such as 'Europe/Berlin'.",
+            )
+        return str(zones[0][0])
+    if name == "client_encoding" and value.lower().replace("-", "") in ("utf8", "unicode"):
+        return "UTF8"
+    known = [*(setting.name for setting in OWN.values() if not setting.is_global), "timezone"]
+    raise ProgrammingError(
+        f'setting "{name}" cannot be set for a role',
+        sqlstate="42704",
+        hint=f"Valid settings are: {', '.join(known)}.",
+    )
+
+
+_FIRST_USER = (
+    "A superuser can access files on the server. Create the first user by opening the database directory in "
+    "the shell while no server is running, or on a server started with --allow-files."
+)
+
+
+class _Change:
+    """A change of roles. who: the role that makes it; None for one that may do everything."""
+
+    def __init__(self, catalog: Catalog, access: Access, who: str | None) -> None:
+        self.catalog = catalog
+        self.access = access
+        self.who = who
+
+    def after(self, context: Context, statement: AccessStatement) -> Access:
+        """The roles and grants once the statement was run. Raises ProgrammingError."""
+        match statement:
+            case CreateRole():
+                self.access = self.access.with_built_in(statement.in_roles)
+                return self._create(statement)
+            case AlterRole(new_name=str(new_name)):
+                return self._rename(statement.name, new_name)
+            case AlterRole():
+                return self._alter(statement)
+            case SetForRole():
+                return self._set(statement)
+            case DropRoles():
+                return self._drop(statement, context.client.user)
+            case GrantOnSystem():
+                return self._grant_system(statement)
+            case GrantRoles():
+                self.access = self.access.with_built_in(statement.groups)
+                return self._grant_roles(statement)
+            case GrantOnTables():
+                return self._grant_tables(context, statement)
+            case GrantOnNew():
+                return self._grant_new(statement, context.client.user or NO_USER)
+            case GrantOfAll():
+                self.access.check_grantees(statement.roles)
+                return self.access
+            case ChangeOwner():
+                return self._change_owner(context, statement)
+
+    def _create(self, statement: CreateRole) -> Access:
+        self._check_manages()
+        if self.access.find(statement.name) is not None:
+            if statement.if_not_exists:
+                return self.access
+            raise ProgrammingError(
+                f'role "{statement.name}" already exists',
+                sqlstate="42710",
+                hint="Use ALTER USER to change it.",
+            )
+        self._check_gives(statement.changes)
+        changed = self.access.with_new_role(statement.name)
+        changed = changed.with_role(_role_with(changed.role(statement.name), statement.changes))
+        for group in statement.in_roles:
+            self._check_rules(self.access.role(group))
+            changed = changed.with_membership(statement.name, group)
+        return changed
+
+    def _alter(self, statement: AlterRole) -> Access:
+        is_self = self.who is not None and self.who.lower() == statement.name.lower()
+        if not (is_self and statement.changes.keys() <= _SELF):
+            self._check_manages()
+        role = self.access.role(statement.name)
+        self._check_rules(role)
+        self._check_gives(statement.changes)
+        return self.access.with_role(_role_with(role, statement.changes))
+
+    def _set(self, statement: SetForRole) -> Access:
+        if self.who is None or self.who.lower() != statement.name.lower():
+            self._check_manages()
+        role = self.access.role(statement.name)
+        self._check_rules(role)
+        settings = {
+            name: value for name, value in role.settings.items() if statement.setting not in (None, name)
+        }
+        if statement.setting is not None and statement.value is not None:
+            settings[statement.setting] = statement.value
+        return self.access.with_role(replace(role, settings=settings))
+
+    def _rename(self, name: str, new_name: str) -> Access:
+        self._check_manages()
+        role = self.access.role(name)
+        self._check_rules(role)
+        if self.access.find(new_name) is not None:
+            raise ProgrammingError(f'role "{new_name}" already exists', sqlstate="42710")
+
+        def named(known: str) -> str:
+            return new_name if known == role.name else known
+
+        roles = {
+            named(other.name): replace(
+                other, name=named(other.name), members_of=frozenset(map(named, other.members_of))
+            )
+            for other in self.access.roles.values()
+        }
+        return self.access.with_roles_of(replace(self.access, roles=roles))
+
+    def _drop(self, statement: DropRoles, user: str) -> Access:
+        self._check_manages()
+        changed = self.access
+        for name in statement.names:
+            if statement.if_exists and changed.find(name) is None:
+                continue
+            role = changed.role(name)
+            self._check_rules(role)
+            if role.name == user.lower():
+                raise ProgrammingError("current user cannot be dropped", sqlstate="55006")
+            changed = changed.without_role(name)
+        return changed
+
+    def _grant_system(self, statement: GrantOnSystem) -> Access:
+        self._check_manages()
+        changed = self.access
+        for right in statement.rights:
+            if self.who is not None and not self.access.may(self.who, right):
+                raise _denied(f"must have privilege {right} to grant or revoke it")
+        for name in statement.roles:
+            role = changed.role(name)
+            self._check_rules(role)
+            given = frozenset(statement.rights)
+            system = role.system | given if statement.gives else role.system - given
+            changed = changed.with_role(replace(role, system=system))
+        return changed
+
+    def _grant_roles(self, statement: GrantRoles) -> Access:
+        self._check_manages()
+        changed = self.access
+        for group in statement.groups:
+            self._check_rules(self.access.role(group))
+            for name in statement.roles:
+                role = changed.role(name)
+                self._check_rules(role)
+                if statement.gives:
+                    changed = changed.with_membership(name, group)
+                else:
+                    left = role.members_of - {group.lower()}
+                    changed = changed.with_role(replace(role, members_of=left))
+        return changed
+
+    def _grant_tables(self, context: Context, statement: GrantOnTables) -> Access:
+        changed = self.access
+        for target in self._targets(context, statement):
+            if self.who is not None and not self.access.owns(self.who, target):
+                raise _denied(
+                    f'must be owner of "{target[2]}"',
+                    "Only the owner or a superuser can grant privileges on it.",
+                )
+            for name in statement.roles:
+                step = changed.with_grant if statement.gives else changed.without_grant
+                changed = step(target, name, statement.rights)
+        return changed
+
+    def _grant_new(self, statement: GrantOnNew, user: str) -> Access:
+        makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
+        for maker in makers:
+            if (
+                self.who is not None
+                and self.access.has_users
+                and maker not in self.access.acting_as(self.who)
+            ):
+                raise _denied(f'must be member of role "{maker}"')
+        schemas = [self._schema(name) for name in statement.schemas] or [""]
+        changed = self.access
+        for schema, maker, name in product(schemas, makers, statement.roles):
+            step = changed.with_grant if statement.gives else changed.without_grant
+            changed = step((statement.kind, schema, maker), name, statement.rights)
+        return changed
+
+    def _schema(self, name: str) -> str:
+        """The folded name of one that is there; `public` is `main` unless it is. Raises ProgrammingError."""
+        if ("SCHEMA", "main", name.lower()) in self.catalog.objects():
+            return name.lower()
+        if name.lower() not in ("main", "public"):
+            raise ProgrammingError(f'schema "{name}" does not exist', sqlstate="3F000")
+        return "main"
+
+    def _targets(self, context: Context, statement: GrantOnTables) -> Iterable[Object]:
+        known = self.catalog.objects()
+        if statement.tables is None:
+            schema = statement.schema.lower()
+            if statement.only_sequences:
+                return sorted((RELATION, *one.key) for one in self.catalog.sequences if one.key[0] == schema)
+            return sorted(target for target in known if target[0] == RELATION and target[1] == schema)
+        return [_known(context, known, RELATION, name) for name in statement.tables]
+
+    def _change_owner(self, context: Context, statement: ChangeOwner) -> Access:
+        kind = _OTHER_KINDS.get(statement.kind, RELATION)
+        target = _known(context, self.catalog.objects(), kind, statement.target)
+        owner = self.access.role(statement.owner).name
+        if self.who is not None:
+            if not self.access.owns(self.who, target):
+                raise _denied(f'must be owner of "{target[2]}"')
+            if owner not in self.access.acting_as(self.who):
+                raise _denied(f'must be member of role "{owner}"')
+        return self.access.with_owner(target, owner)
+
+    def _check_manages(self) -> None:
+        if self.who is not None and not self.access.may(self.who, Right.MANAGE_USERS):
+            granted = f"Use GRANT {Right.MANAGE_USERS} ON SYSTEM to grant the privilege."
+            raise _denied(
+                "permission denied to manage roles", granted if self.access.has_users else _FIRST_USER
+            )
+
+    def _check_rules(self, role: Role) -> None:
+        """Refuse what would let a role get rights that it does not have, by way of a role that has more."""
+        if self.who is None or role.name == self.who.lower():
+            return
+        of_super = any(map(self.access.is_superuser, self.access.acting_as(role.name)))
+        more = [
+            right
+            for right in Right
+            if self.access.may(role.name, right) and not self.access.may(self.who, right)
+        ]
+        if of_super or more:
+            raise _denied(f'role "{role.name}" has privileges that role "{self.who}" does not have')
+
+    def _check_gives(self, changes: Mapping[str, Any]) -> None:
+        if self.who is not None and changes.get("superuser"):
+            raise _denied("must be superuser to create superusers")
+
+
+def _role_with(role: Role, changes: Mapping[str, Any]) -> Role:
+    fields = {("verifier" if name == "password" else name): value for name, value in changes.items()}
+    return replace(role, **fields)
+
+
+def _known(context: Context, known: frozenset[Object], kind: str, name: tuple[str, ...]) -> Object:
+    if kind == "SCHEMA":
+        schema, last = "main", name[-1]
+    elif context.gateway.is_elsewhere(name):
+        schema, last = "", name[-1]
+    else:
+        schema, last = context.gateway.schema_and_name(name)
+    target = (kind, schema.lower(), last.lower())
+    if target not in known:
+        raise ProgrammingError(
+            f'"{".".join(name)}" does not exist', sqlstate="42P01", hint="Use SHOW TABLES to list the tables."
+        )
+    return target
+
+
+def _denied(message: str, hint: str = "Ask a superuser to do this.") -> ProgrammingError:
+    return ProgrammingError(message, sqlstate="42501", hint=hint)

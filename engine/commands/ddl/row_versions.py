@@ -1,0 +1,82 @@
+"""Lets DDL succeed although other sessions keep old row versions of its table alive.
+
+A DuckDB snapshot covers a whole shard, so a long reader of one table retains the old versions of all. DuckDB then
+refuses to index or verify a column that was updated, and counts deleted rows as duplicates. A fresh copy of the table
+has no old versions. It has the same rows, so the copy is not logged, and each replica makes one only if it needs to.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from ...catalog.model import Table
+from ...errors import Error, IntegrityError
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import has_deleted_rows, linked_tables
+from ...gateway.shards.names import use_shard
+from ...storage import duck, settings
+from .blueprints import Blueprint, blueprint_of
+
+_OUTSTANDING_UPDATES = "with outstanding updates"
+_SHORT_TRANSACTION_S = 0.05
+
+
+def despite_old_versions(gateway: Gateway, table: Table | None, run: Callable[[], Result]) -> Result:
+    """Run DDL on a table that is locked exclusively, if need be after rewriting it. Raises errors.Error."""
+    if table is None:
+        return run()
+    try:
+        return run()
+    except Error as error:
+        if not may_be_from_old_versions(gateway, table, error):
+            raise
+    time.sleep(_SHORT_TRANSACTION_S)  # Most versions are soon discarded, which saves the copy.
+    try:
+        return run()
+    except Error as error:
+        if not may_be_from_old_versions(gateway, table, error) or not rewrite(gateway, table):
+            raise
+    return run()
+
+
+def is_about_rows(error: Error) -> bool:
+    """Whether an error of DDL is of a kind that old row versions cause."""
+    return isinstance(error, IntegrityError) or _OUTSTANDING_UPDATES in error.message
+
+
+def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bool:
+    """Whether old row versions of a table can be the cause of an error of DDL on it."""
+    if not isinstance(error, IntegrityError):
+        return is_about_rows(error)
+    if table.has_bare_shards and error.sqlstate == "23505":
+        return False
+    with gateway.asking() as connection:
+        return has_deleted_rows(connection, table)
+
+
+def rewrite(gateway: Gateway, table: Table) -> bool:
+    """Replace each shard of a table that nobody is writing with a copy. Returns False if that is not possible."""
+    with suppress(Error):  # The error of the DDL says more.
+        with gateway.asking() as connection:
+            if table.key in linked_tables(connection):
+                return False
+            blueprint = blueprint_of(connection, table)
+        gateway.transactions.note_ddl({table.key})
+        for home in table.homes:
+            _rewrite_shard(gateway, blueprint, home)
+        return True
+    return False
+
+
+def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
+    with gateway.asking() as connection, gateway.versions.changing([home]):
+        settings.settle(connection)
+        use_shard(connection, home)
+        # After an error, closing the connection rolls back.
+        for sql in ("BEGIN", *blueprint.rewriting(gateway, home)):
+            duck.execute(connection, sql)
+        with gateway.transactions.stores[home].key_maps.committing([blueprint.table.key[1]]):
+            duck.execute(connection, "COMMIT")

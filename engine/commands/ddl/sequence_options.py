@@ -1,0 +1,148 @@
+"""ALTER SEQUENCE with options, which DuckDB does not have: the sequence is made anew, and goes on where it was.
+
+    ALTER SEQUENCE s RESTART [WITH n] | START [WITH] n | INCREMENT [BY] n | [NO] MINVALUE [n] | [NO] MAXVALUE [n]
+        | [NO] CYCLE | CACHE n | AS type
+
+Promises: the options are PostgreSQL's, with its meanings; a statement that raises leaves the sequence as it was.
+Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.model import Sequence
+from ...errors import DataError
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...lazy import dataclass
+from ...parser.lexer import Kind
+from ...parser.words import Words
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+
+_USAGE = "ALTER SEQUENCE name RESTART [WITH n] | INCREMENT BY n | MINVALUE n | MAXVALUE n | START WITH n | [NO] CYCLE"
+_LARGEST = (1 << 63) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class _Shape:
+    """What a sequence is like. last: the value that was drawn last; None if none was. first: the next one then."""
+
+    start: int
+    minimum: int
+    maximum: int
+    step: int
+    cycles: bool
+    last: int | None
+    first: int
+
+    @property
+    def options(self) -> str:
+        """What stands behind the name in a CREATE SEQUENCE."""
+        return (
+            f"INCREMENT BY {self.step} MINVALUE {self.minimum} MAXVALUE {self.maximum} START WITH {self.start}"
+            f" {'CYCLE' if self.cycles else 'NO CYCLE'}"
+        )
+
+
+def change_options(
+    gateway: Gateway, connections: SessionConnections, sequence: Sequence, words: Words
+) -> None:
+    """Give a sequence the options that come next in a statement. The caller holds the write lock.
+
+    Raises errors.Error.
+    """
+    words.usage = _USAGE
+    before = _shape_of(gateway, sequence)
+    after = _changed(before, words)
+    name = f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
+    made = replace(
+        sequence,
+        sql=f"CREATE SEQUENCE {HOME}.{name} {after.options}",
+        reserved=None if after.last is None else sequence.reserved,
+        first=after.first if after.last is None else None,
+    )
+    connection = connections.gateway
+    duck.execute(connection, "BEGIN")
+    try:
+        duck.execute(connection, made.sql.replace("CREATE", "CREATE OR REPLACE", 1))
+        value, was_drawn = (after.first, "false") if after.last is None else (after.last, "true")
+        duck.execute(connection, f"SELECT setval({quote_string(name)}, {value}, {was_drawn})")
+        gateway.catalogs.publish(gateway.catalog.with_sequence(made).next_version())
+    except BaseException:
+        duck.clean_up(connection, "ROLLBACK")
+        raise
+    duck.execute(connection, "COMMIT")
+    gateway.sequences.forget(made)
+
+
+def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
+    with gateway.asking() as connection:
+        ((start, minimum, maximum, step, cycles, last),) = duck.rows(
+            connection,
+            "SELECT start_value, min_value, max_value, increment_by, cycle, last_value"
+            " FROM system.main.duckdb_sequences() WHERE database_name = $1"
+            " AND system.main.lower(schema_name) = $2 AND system.main.lower(sequence_name) = $3",
+            [HOME, *sequence.key],
+        )
+    first = start if sequence.first is None else sequence.first
+    return _Shape(start, minimum, maximum, step, cycles, last, first)
+
+
+def _changed(shape: _Shape, words: Words) -> _Shape:
+    """The shape with the options that come next."""
+    restart: int | None = None
+    restarts = False
+    while not words.at_end:
+        if words.take("RESTART"):
+            restarts = True
+            restart = _number(words) if words.take("WITH") or _begins_number(words) else None
+        elif words.take("START"):
+            words.take("WITH")
+            shape = replace(shape, start=_number(words))
+        elif words.take("INCREMENT"):
+            words.take("BY")
+            shape = replace(shape, step=_number(words))
+        elif words.take("MINVALUE"):
+            shape = replace(shape, minimum=_number(words))
+        elif words.take("MAXVALUE"):
+            shape = replace(shape, maximum=_number(words))
+        elif words.take("NO", "MINVALUE"):
+            shape = replace(shape, minimum=1 if shape.step > 0 else -_LARGEST - 1)
+        elif words.take("NO", "MAXVALUE"):
+            shape = replace(shape, maximum=_LARGEST if shape.step > 0 else -1)
+        elif words.take("NO", "CYCLE"):
+            shape = replace(shape, cycles=False)
+        elif words.take("CYCLE"):
+            shape = replace(shape, cycles=True)
+        elif words.take("CACHE"):
+            _number(words)  # Blocks are duckraft's own.
+        elif words.take("AS"):
+            words.name()
+        else:
+            raise words.error()
+    if restarts:
+        shape = replace(shape, last=None, first=shape.start if restart is None else restart)
+    value = shape.first if shape.last is None else shape.last
+    if not shape.minimum <= value <= shape.maximum:
+        what = "RESTART" if shape.last is None else "last"
+        raise DataError(
+            f"{what} value ({value}) is not between MINVALUE ({shape.minimum}) and MAXVALUE ({shape.maximum})",
+            sqlstate="22023",
+            hint="Use RESTART WITH and a value in that range.",
+        )
+    return shape
+
+
+def _begins_number(words: Words) -> bool:
+    return words.next is not None and (words.next.kind is Kind.NUMBER or words.next.text == "-")
+
+
+def _number(words: Words) -> int:
+    """Step over a whole number. Raises ProgrammingError."""
+    sign = -1 if words.take("-") else 1
+    if words.next is None or words.next.kind is not Kind.NUMBER or not words.next.text.isdigit():
+        raise words.error()
+    return sign * int(words.value())

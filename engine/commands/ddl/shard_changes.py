@@ -1,0 +1,133 @@
+"""Changes of definitions on several shards that a crash cannot leave half done.
+
+The statements run in a transaction on each shard. Before the first of these commits, the catalog file gets what the
+catalog is to be, with the statements as its `pending` change. Each shard notes the change's number in the transaction
+that makes it, so that after a crash `redo` knows which shards still lack it.
+Promises: a change that raises leaves every shard and the catalog as they were; one that was decided reaches them all.
+Leaves to others: what to change (`alter.py`, `indexes.py`), the views of the gateway.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from ... import crashpoints
+from ...catalog.model import Catalog, PendingChange
+from ...catalog.store import decode
+from ...errors import Error, invariant
+from ...gateway.composed import Composed, execute
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import last_change, note_change
+from ...storage.operations import Operation
+from ...storage.settings import Settings, deviating, for_tables, give_back, in_force
+from ...transactions.expression_indexes import makes_index
+from ...transactions.writer import ShardWriter
+from .volatile_defaults import FilledColumn, filled_again
+
+Writers = dict[int, ShardWriter]
+
+
+def change_shards(
+    gateway: Gateway,
+    connections: SessionConnections,
+    statements: Mapping[int, Sequence[Composed]],
+    catalog_after: Callable[[Writers], Catalog],
+    filled: FilledColumn | None = None,
+) -> None:
+    """Run statements on shards of the database, and put in force the catalog that follows from them.
+
+    statements: by number of the shard. catalog_after: gets the connections, on which the statements have run and have
+    not been committed; it may raise. filled: a column whose values the statements do not tell. The caller holds the
+    write lock. Raises errors.Error.
+    """
+    redo(gateway)
+    before = gateway.catalog
+    number = before.version + 1
+    noted: Catalog | None = None
+    settings = connections.deviating(gateway.settings_version)
+    writers: Writers = {}
+    try:
+        with connections.transactions.atomic(sorted(statements)) as writers:
+            for home, texts in statements.items():
+                _make(writers[home], texts, settings, filled)
+                note_change(writers[home], number)
+            after = catalog_after(writers)
+            invariant(after.version >= number, "a change of definitions makes a new version")
+            texts_by_shard = tuple(
+                (home, tuple(text.sql for text in texts)) for home, texts in statements.items()
+            )
+            noted = replace(after, pending=PendingChange(number, texts_by_shard))
+            gateway.catalogs.note(noted)
+            crashpoints.reach("ddl-noted")
+    except Error as error:
+        for writer in writers.values():
+            with suppress(Error):
+                give_back(writer.connection, settings)
+        if noted is not None and error.is_undone:
+            with suppress(Error):
+                gateway.catalogs.publish(gateway.sequences.with_reserved(before))
+        elif noted is not None:
+            # Some shards may have it: the next opening of the database brings it to the others.
+            with suppress(Error):
+                gateway.catalogs.publish(gateway.sequences.with_reserved(noted))
+        raise
+    crashpoints.reach("ddl-applied")
+    gateway.catalogs.conclude(gateway.sequences.with_reserved(after))
+
+
+def _make(
+    writer: ShardWriter, texts: Iterable[Composed], settings: Settings, filled: FilledColumn | None
+) -> None:
+    """Run statements on a shard, and record them with the values that they do not tell."""
+    for text in texts:
+        # DuckDB evaluates an index for all sessions, and binds it anew when the file is opened again.
+        own = () if makes_index(text.sql) else settings
+        if text.sql.startswith("CREATE TABLE"):
+            own = for_tables(own)
+        with in_force(writer.connection, own, settings):
+            execute(writer.connection, text)
+        writer.record(Operation(text.sql, settings=own))
+    if filled is not None:
+        number = filled.table.placements.index(writer.number)
+        values = filled.operation(writer.connection, number, settings)
+        if values is not None:
+            writer.record(values)
+
+
+def redo(gateway: Gateway) -> None:
+    """Make the pending change on the shards that lack it. Raises errors.Error."""
+    pending = gateway.catalog.pending
+    if pending is None:
+        return
+    if gateway.catalog.standby is not None:
+        settled = settled_in_standby(gateway, gateway.catalog)
+        gateway.catalogs.keep(settled)
+        gateway.catalogs.adopt(settled)
+        return
+    with gateway.writing() as transactions:
+        for home, texts in pending.statements:
+            if last_change(gateway.instance, home) < pending.number:
+                with transactions.atomic([home]) as writers:
+                    settings = deviating(writers[home].connection)
+                    for text in texts:
+                        _make(
+                            writers[home], [Composed(((text, None),))], settings, filled_again(gateway, text)
+                        )
+                    note_change(writers[home], pending.number)
+    gateway.catalogs.publish(replace(gateway.catalog, pending=None))
+
+
+def settled_in_standby(gateway: Gateway, noted: Catalog) -> Catalog:
+    """A standby's catalog with its pending change concluded if the shards have it, or else taken back.
+
+    Made anew, the change could fill a column with other values than the source has. Raises errors.Error.
+    """
+    source, pending = noted.standby, noted.pending
+    if source is None or pending is None:
+        return noted
+    if all(last_change(gateway.instance, home) >= pending.number for home, _ in pending.statements):
+        return replace(noted, pending=None, standby=replace(source, way_back=""))
+    return decode(source.way_back.encode())

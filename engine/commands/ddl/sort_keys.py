@@ -1,0 +1,70 @@
+"""Validates `SORTED BY`, and keeps a sort key in step with its columns. Only the catalog changes; compaction sorts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Table
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.gateway import Gateway
+from ...gateway.table_format import check_upgraded
+from ...parser.sort_keys import SortKey, is_sortable, usable_prefix
+from ...transactions.mapped_keys import hides_rowid
+from ...types import Column
+
+if TYPE_CHECKING:
+    from ...executor.incremental_views.definition import ViewDefinition
+
+
+def check_sort_key(gateway: Gateway, table: Table, key: SortKey) -> None:
+    """Raise errors.Error unless a table can be sorted by a key."""
+    if not key:
+        return
+    _check_columns(table.columns, key)
+    if hides_rowid(table):
+        raise NotSupportedError(
+            f'cannot sort table "{table.name}" because it has a column named rowid',
+            hint="Rename that column.",
+        )
+    check_upgraded(gateway, "sort")
+
+
+def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) -> None:
+    """Raise errors.Error unless the state of an incremental view can be sorted by these columns of the view."""
+    if not key:
+        return
+    _check_columns(view.columns, key)
+    for one in key:
+        if one.name.lower() not in view.key_names:
+            raise NotSupportedError(
+                f'cannot sort an incremental materialized view by "{one.name}", which is not a grouping column',
+                hint="Sort it by columns that are in its GROUP BY.",
+            )
+    check_upgraded(gateway, "sort")
+
+
+def _check_columns(available: Sequence[Column], key: SortKey) -> None:
+    columns, seen = {column.name.lower(): column for column in available}, set[Column]()
+    for one in key:
+        if (column := columns.get(one.name.lower())) is None:
+            raise ProgrammingError(f'column "{one.name}" named in SORTED BY does not exist', sqlstate="42703")
+        if column in seen:
+            raise ProgrammingError(f'column "{one.name}" appears twice in SORTED BY', sqlstate="42701")
+        if not is_sortable(column):
+            raise NotSupportedError(
+                f'cannot sort a table by column "{column.name}" of type {column.type}',
+                hint="Store the value that queries filter by in a column of a scalar type.",
+            )
+        seen.add(column)
+
+
+def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str, str] | None) -> SortKey:
+    """Return what remains of a key when its table has got these columns. renamed: the old and new name of one."""
+    if any(column.name.lower() == "rowid" for column in columns):
+        return ()
+    old, new = renamed or ("", "")
+    return usable_prefix(
+        tuple(replace(one, name=new) if one.name.lower() == old.lower() else one for one in key), columns
+    )

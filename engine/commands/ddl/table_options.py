@@ -1,0 +1,182 @@
+"""`ALTER TABLE … SET (name = value, …)` and `RESET (name, …)`. They change only the catalog.
+
+The caller holds the write lock. All functions raise errors.Error.
+Leaves to others: acting on the options (`materialized_views.py`, `jobs.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from ...catalog.model import Catalog, Definition, Table
+from ...catalog.table_options import TableOptions
+from ...errors import DataError, ProgrammingError
+from ...executor.context import Context
+from ...executor.privileges import permission
+from ...gateway.composed import at_position
+from ...gateway.gateway import Gateway
+from ...parser.classify import StatementKind
+from ...parser.clauses import parse_sort_key
+from ...parser.lexer import Lexeme
+from ...parser.statement import Statement
+from ...parser.words import Words
+from ...storage import duck
+from .sort_keys import check_view_sort_key
+
+_NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
+
+
+def sets_options(action: Sequence[Lexeme]) -> bool:
+    """Whether this follows the name in an ALTER TABLE or VIEW."""
+    return len(action) > 1 and action[0].upper in ("SET", "RESET") and action[1].text == "("
+
+
+def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexeme]) -> None:
+    """Run such a statement."""
+    gateway = context.gateway
+    before = gateway.catalog.options.get(table.key, TableOptions())
+    changes = _parse(sql, action, _NAMES)
+    if changes.get("ttl") == "":
+        changes.setdefault("ttl_column", "")
+    settings: dict[str, Any] = before.settings | changes
+    is_populated = _boolean("populated", settings.pop("populated", "") or "true")
+    is_trusted = gateway.access.may_everything(context.client) and (
+        before.is_trusted or "query" in changes or not before.query
+    )
+    options = TableOptions(**settings, is_populated=is_populated, is_trusted=is_trusted)
+    _check_combination(gateway.catalog, table, options)
+    if options.ttl:
+        _check_ttl_column(table, options.ttl_column)
+        is_same = options.ttl_column.lower() == before.ttl_column.lower()
+        options = with_server_zone(gateway, replace(options, ttl_zones=before.ttl_zones if is_same else ()))
+    for name in settings.keys() & ("ttl", "refresh_interval"):
+        if settings[name]:
+            options = replace(options, interval_s=_seconds_of(gateway, settings[name], name))
+    if changes.get("query"):
+        check_is_query(options.query)
+        permission.check(context, Statement(options.query))
+    _publish(gateway, table.key, options)
+
+
+def set_view_options(context: Context, view: Definition, sql: str, action: Sequence[Lexeme]) -> None:
+    """Run `ALTER VIEW … SET (incremental = true, sorted_by = '…')`, or its RESET."""
+    gateway, options = context.gateway, TableOptions()
+    before = gateway.catalog.options.get(view.key[1:], options)
+    changes = _parse(sql, action, ("incremental", "sorted_by"))
+    settings = before.settings | changes
+    if _boolean("incremental", settings.get("incremental") or "false"):
+        from ...executor.incremental_views.analysis import (
+            analyze,
+            query_of,
+        )  # Late: few databases have such views.
+
+        permission.check(context, Statement(query_of(view)))
+        with at_position(None):
+            sort_key = parse_sort_key(settings.get("sorted_by", ""))
+        check_view_sort_key(gateway, analyze(gateway, view), sort_key)
+        deviating = json.dumps(context.connections.transactions.deviating())
+        options = TableOptions(
+            built_with=deviating if "incremental" in changes else before.built_with, sort_key=sort_key
+        )
+    elif changes.get("sorted_by"):
+        raise ProgrammingError("sorted_by applies only to incremental materialized views", sqlstate="22023")
+    _publish(gateway, view.key[1:], options)
+
+
+def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
+    """Return the options of a TTL with the server's current time zone among its zones."""
+    with gateway.asking(about_rows=False) as connection:
+        ((zone,),) = duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")
+    return options if zone in options.ttl_zones else replace(options, ttl_zones=(*options.ttl_zones, zone))
+
+
+def _boolean(name: str, text: str) -> bool:
+    if text.lower() not in ("true", "false"):
+        raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
+    return text.lower() == "true"
+
+
+def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> None:
+    others = {other: one for other, one in gateway.catalog.options.items() if other != key}
+    kept = others | ({key: options} if options.settings else {})
+    gateway.catalogs.publish(replace(gateway.catalog.next_version(), options=kept))
+
+
+def check_is_query(sql: str) -> None:
+    """Refuse what cannot define a materialized view."""
+    if Statement(sql).kind is not StatementKind.QUERY:
+        raise ProgrammingError(
+            "a materialized view must be defined by a query that only reads", sqlstate="42P17"
+        )
+
+
+def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
+    """The length of a positive interval, with months of 30 days. name: of its option."""
+    with gateway.asking(about_rows=False) as connection:
+        ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])
+    if seconds is None or seconds <= 0:
+        raise DataError(
+            f'invalid value for "{name}": "{interval}"',
+            sqlstate="22023",
+            hint="Specify a positive interval, such as '5 minutes' or '30 days'.",
+        )
+    return float(seconds)
+
+
+def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) -> None:
+    """Refuse to drop, rename or retype the column by which rows expire."""
+    options = catalog.options.get(table.key)
+    if options is not None and changed and options.ttl_column.lower() == changed.lower():
+        raise ProgrammingError(
+            f'cannot change column "{changed}" because the TTL of table "{table.name}" depends on it',
+            sqlstate="2BP01",
+            hint=f"Run ALTER TABLE {table.name} RESET (ttl) first.",
+        )
+
+
+def _parse(sql: str, action: Sequence[Lexeme], names: Sequence[str]) -> dict[str, str]:
+    """The new values by name; empty for those that are reset."""
+    usage = f"ALTER … {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(names)}"
+    words = Words(sql, usage)
+    words.index = words.lexemes.index(action[0]) + 2
+    changes: dict[str, str] = {}
+    while not changes or words.take(","):
+        position, name = words.position, words.name().lower()
+        if name not in names:
+            raise ProgrammingError(
+                f'unrecognized parameter "{name}"', sqlstate="22023", hint=usage, position=position
+            )
+        changes[name] = ""
+        if action[0].upper == "SET":
+            words.expect("=")
+            changes[name] = words.value()
+    words.expect(")")
+    words.finish()
+    return changes
+
+
+def _check_combination(catalog: Catalog, table: Table, options: TableOptions) -> None:
+    if bool(options.ttl) != bool(options.ttl_column):
+        problem = "ttl and ttl_column must be set together"
+    elif not options.query and (options.refresh_interval or not options.is_populated):
+        problem = "refresh_interval and populated apply only to materialized views"
+    elif options.query and options.ttl:
+        problem = "a materialized view cannot have a TTL"
+    elif options.settings and catalog.subscription_of(table.key) is not None:
+        problem = "only its subscription may change a mirrored table"
+    else:
+        return
+    raise ProgrammingError(problem, sqlstate="22023")
+
+
+def _check_ttl_column(table: Table, name: str) -> None:
+    column = next((one for one in table.columns if one.name.lower() == name.lower()), None)
+    if column is None:
+        raise ProgrammingError(f'column "{name}" of table "{table.name}" does not exist', sqlstate="42703")
+    if not column.type.startswith(("DATE", "TIMESTAMP")) or column.type.endswith("]"):
+        raise ProgrammingError(
+            f'ttl_column "{name}" must be a date or a timestamp, not {column.type}', sqlstate="42804"
+        )

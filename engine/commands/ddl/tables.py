@@ -1,0 +1,419 @@
+"""CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE.
+
+A table is made in steps that a crash may interrupt anywhere: it enters the catalog as CREATING, its shards are made and
+filled, it becomes READY; dropping goes the other way. A replacement is made beside the old table under a name of its
+own (`replacement`); once the catalog calls it READY and the old one DROPPING, the change is decided, and what is left
+is finished by `finish_replacement`, after a crash as well.
+Promises: a statement that raises leaves the catalog, the shards and the gateway's views as they were.
+Leaves to others: columns, keys and the strategy (`shape.py`), calling the rest after a crash (`recovery.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import zip_longest
+
+from ...admin.clustered import cluster_of
+from ...admin.system_tables.protection import check_may_create_in
+from ...catalog.capture import files_avoided
+from ...catalog.definition import Shape, placements_for
+from ...catalog.model import Catalog, GroupedTable, Table, TableState
+from ...catalog.model import Sequence as SequenceOfCatalog
+from ...errors import Error, ProgrammingError
+from ...executor.dml.job import Load
+from ...executor.dml.load import load
+from ...executor.queries.memory import room_for
+from ...gateway import table_format
+from ...gateway.column_sequences import sparing_shared
+from ...gateway.composed import numbered_from, shown_as
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.names import REPLACEMENT, check_name, full_type_names
+from ...gateway.participants.lookup import participant_of
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import is_on
+from ...gateway.shards.names import schema_on, shard_table, table_on
+from ...lazy import dataclass
+from ...parser.clauses import CreateTable, ShardClause, parse_create_table
+from ...parser.constraints import constraint_names, without_timing
+from ...parser.declared_types import as_duckdb
+from ...parser.fingerprint import number_parameters
+from ...parser.sequences import on_shards
+from ...sharding import Strategy
+from ...storage import duck
+from ...storage.operations import Operation
+from ...types import Parameters, quote_identifier
+from .constraint_names import some_names
+from .declared_types import copied_columns, with_declared, with_enum_names
+from .distributed_tables import given_up
+from .foreign_keys import check_is_not_parent
+from .kept_keys import with_declared_keys, without_keys, without_keys_to
+from .local_keys import with_bare_shards
+from .replication_mode import checked_mode
+from .shape import can_place_rows, column_list, shape_of, strategy_of
+from .sort_keys import check_sort_key
+
+
+@dataclass(frozen=True, slots=True)
+class Creation:
+    """A CREATE TABLE on its way: what was asked for, and by whom. pattern: as in `Shape`."""
+
+    gateway: Gateway
+    connections: SessionConnections
+    create: CreateTable
+    parameters: Parameters
+    pattern: str | None = None
+
+
+def create_table(
+    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
+) -> Result:
+    """Run a CREATE TABLE. The caller holds the write lock. Raises errors.Error."""
+    with numbered_from(sql):
+        text, declared = as_duckdb(number_parameters(sql))
+        create = parse_create_table(text)
+        if create.temporary or gateway.is_elsewhere(create.name):
+            return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
+        if create.clause.groups or create.clause.nodes:
+            cluster_of(gateway)  # Without one there are none.
+        if not is_wanted(gateway, create):
+            return created(None)
+        creation, table = planned(Creation(gateway, connections, create, parameters), declared)
+        if table_format.allows_bare_shards(gateway):
+            table, columns_sql = with_bare_shards(table, creation.create.columns_sql)
+            creation = replace(creation, create=replace(creation.create, columns_sql=columns_sql))
+        gateway.shard_files.ensure(table.placements)
+        if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
+            return _replace_over_groups(creation, over_groups, table)
+        existing = gateway.catalog.table(*table.key)
+        return _build(creation, table) if existing is None else _replace(creation, existing, table)
+
+
+def check_create(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
+    """Raise the errors in the columns and constraints of a CREATE TABLE. The caller holds the write lock."""
+    with numbered_from(sql):
+        text, declared = as_duckdb(number_parameters(sql))
+        create = parse_create_table(text)
+        if create.query is None and not gateway.is_elsewhere(create.name) and is_wanted(gateway, create):
+            unsharded = replace(create, clause=ShardClause(kind="reference"))
+            planned(Creation(gateway, connections, unsharded, parameters), declared)
+
+
+def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
+    """False if IF NOT EXISTS finds the table. Raises errors.Error for a name that it cannot have."""
+    schema, name = gateway.schema_and_name(create.name)
+    if create.if_not_exists and gateway.catalog.listed_table(schema, name) is not None:
+        return False
+    check_name(gateway, schema, name, or_replace=create.or_replace)
+    return True
+
+
+def planned(
+    creation: Creation,
+    declared: Mapping[str, str],
+    placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
+) -> tuple[Creation, Table]:
+    """Validate a CREATE TABLE. Returns it without its global and foreign keys, and the table for the catalog.
+
+    declared: as `with_declared` takes it. placed: adapts the sharding clause to replication groups.
+    """
+    gateway, connections = creation.gateway, creation.connections
+    if (replaced := gateway.find_listed(creation.create.name)) is not None:
+        check_is_not_parent(gateway, [replaced])
+    create, clauses = without_keys(creation.create)
+    written, clause = create.columns_sql, create.clause
+    create = replace(create, columns_sql=without_timing(written))
+    shape = shape_of(connections, create, creation.parameters)
+    columns = with_declared(shape.columns, copied_columns(gateway, create.query), declared)
+    shape = replace(shape, columns=with_enum_names(gateway, columns, f"CREATE TABLE t {written}"))
+    if clause.is_silent and (connections.prefers_reference or not can_place_rows(create, shape)):
+        clause = replace(clause, kind="reference")
+    sharded = replace(create, clause=placed(clause, shape))
+    strategy = strategy_of(gateway, connections.gateway, sharded, replace(shape, keys=()))
+    replication = checked_mode(gateway, clause.replication, clause.position)
+    table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
+    table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
+    check_sort_key(gateway, table, clause.sort_key)
+    table = replace(
+        table, constraint_names=some_names(constraint_names(columns_sql)), sort_key=clause.sort_key
+    )
+    if create.query is not None:
+        columns_sql = column_list(table.columns, shape.collations)
+    return replace(creation, create=replace(create, columns_sql=columns_sql), pattern=shape.pattern), table
+
+
+def rebuild_table(
+    gateway: Gateway, connections: SessionConnections, existing: Table, columns_sql: str, clause: str
+) -> None:
+    """Make a table anew with other columns or another strategy, filled with the rows that it has.
+
+    columns_sql: the parenthesis with the columns. clause: as behind it in CREATE TABLE. Raises errors.Error.
+    """
+    name = ".".join(map(quote_identifier, (HOME, existing.schema, existing.name)))
+    create = parse_create_table(f"CREATE OR REPLACE TABLE {name} {columns_sql} {clause}")
+    shape = shape_of(connections, create, None)
+    shape = replace(shape, columns=with_declared(shape.columns, existing.columns))
+    strategy = strategy_of(gateway, connections.gateway, create, shape)
+    table = _new_table(gateway, create, shape, strategy, existing.replication)
+    names = zip_longest(existing.constraint_names, constraint_names(columns_sql), fillvalue="")
+    table = replace(
+        table,
+        constraint_names=some_names(old or new for old, new in names),
+        foreign_keys=existing.foreign_keys,
+        unique_keys=existing.unique_keys,
+        sort_key=existing.sort_key,
+    )
+    if existing.has_bare_shards:
+        table, columns_sql = with_bare_shards(table, columns_sql)
+    gateway.shard_files.ensure(table.placements)
+    filled = replace(create, columns_sql=columns_sql, query=f"SELECT * FROM {name}")
+    _replace(Creation(gateway, connections, filled, None), existing, table)
+
+
+def _new_table(
+    gateway: Gateway,
+    create: CreateTable,
+    shape: Shape,
+    strategy: Strategy,
+    replication: str,
+    parents: Sequence[tuple[str, ...]] = (),
+) -> Table:
+    """A table as it enters the catalog, placed beside the one that it is to be co-located with, or its parents."""
+    schema, name = gateway.schema_and_name(create.name)
+    check_may_create_in(schema)
+    partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
+    beside = [table for partner in partners if partner and (table := gateway.find_table(partner))]
+    # A table of this name that was dropped may have left its shadow.
+    shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
+    left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))
+    avoided = gateway.catalog.hiding_files.union(*left)
+    return Table(
+        schema,
+        name,
+        shape.columns,
+        shape.primary_key,
+        strategy,
+        placements_for(
+            strategy,
+            gateway.catalog,
+            beside=beside,
+            avoided={*avoided, *files_avoided(gateway.catalog, schema)},
+        ),
+        TableState.CREATING,
+        version=0,
+        replication=replication,
+        is_pinned=create.clause.is_placed,
+    )
+
+
+def drop_tables(
+    gateway: Gateway, tables: Sequence[Table], catalog: Catalog | None = None, *, cascade: bool = False
+) -> None:
+    """Drop tables of the catalog, and the sequences that they own. The caller holds the write lock.
+
+    catalog: one from which more is gone, for what goes with them. cascade: foreign keys of other tables that refer to
+    them go, too; without it they are a ProgrammingError.
+    """
+    check_is_not_parent(gateway, tables, cascade=cascade)
+    before = gateway.catalog
+    catalog = sparing_shared(gateway, gateway.catalog if catalog is None else catalog, tables)
+    catalog, owned = without_tables(catalog, tables)
+    gateway.catalogs.publish(catalog)
+    finish_drop(gateway, before, tables, owned)
+
+
+def finish_drop(
+    gateway: Gateway, before: Catalog, tables: Sequence[Table], owned: Sequence[SequenceOfCatalog]
+) -> None:
+    """Remove from the gateway and the local shards what `without_tables` has removed from the catalog."""
+    for sequence in owned:
+        gateway.sequences.hide(sequence)
+    for table in tables:
+        if table.is_distributed:
+            gateway.views.hide_over_groups(before.grouped[table.key])
+        else:
+            gateway.views.hide(table)
+    gateway.views.show_since(before.version)
+    sweep(gateway, [table for table in tables if not table.is_distributed])
+
+
+def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, list[SequenceOfCatalog]]:
+    """The catalog with these tables DROPPING or stray, and without the sequences that they own; these sequences."""
+    keys = {table.key for table in tables}
+    owned = [sequence for sequence in catalog.sequences if sequence.owner in keys]
+    for sequence in owned:
+        catalog = catalog.without_sequence(sequence.schema, sequence.name)
+    catalog = without_keys_to(catalog, tables)
+    for table in tables:
+        if not table.is_distributed:
+            catalog = catalog.with_table(replace(table, state=TableState.DROPPING))
+        elif table.key in catalog.grouped:  # A statement may name it twice.
+            catalog = given_up(catalog, catalog.grouped[table.key])
+    return catalog, owned
+
+
+def sweep(gateway: Gateway, tables: Sequence[Table]) -> None:
+    """Take from the shards and the catalog what was being made or dropped. Raises errors.Error.
+
+    A table to which another refers by a foreign key goes after that one.
+    """
+    while tables:
+        referred_to: list[Table] = []
+        for table in tables:
+            try:
+                _drop_from_shards(gateway, table)
+            except Error:
+                if len(referred_to) == len(tables) - 1:
+                    raise
+                referred_to.append(table)
+                continue
+            gateway.catalogs.publish(gateway.catalog.without_table(table))
+        tables = referred_to
+
+
+def _drop_from_shards(gateway: Gateway, table: Table) -> None:
+    """Drop what the shards have of a table, as far as it is there."""
+    with gateway.writing() as transactions, transactions.atomic(table.homes) as writers:
+        for number, writer in writers.items():
+            writer.execute(f"DROP TABLE IF EXISTS {table_on(number, table.schema, table.name)}")
+
+
+def replacement(gateway: Gateway, existing: Table) -> Table | None:
+    """The READY table that is to take the place of a DROPPING one, if there is one."""
+    return gateway.catalog.table(existing.schema, existing.name + REPLACEMENT)
+
+
+def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table:
+    """Give the replacement the name of the old table, shard by shard; returns it under that name.
+
+    It may have been begun before: on a shard where nothing is called by the replacement's name it is done.
+    """
+    table = replace(aside, name=existing.name)
+    with gateway.writing() as transactions:
+        numbers = sorted({*existing.placements, *aside.placements})
+        with transactions.atomic(numbers) as writers:
+            for number, writer in writers.items():
+                old = table_on(number, existing.schema, existing.name)
+                if number not in aside.placements:
+                    writer.execute(f"DROP TABLE IF EXISTS {old}")
+                elif is_on(gateway.instance, aside, number):
+                    new = table_on(number, aside.schema, aside.name)
+                    writer.execute(f"DROP TABLE IF EXISTS {old}")
+                    writer.execute(f"ALTER TABLE {new} RENAME TO {quote_identifier(table.name)}")
+    gateway.views.hide(aside)
+    gateway.views.show(table)
+    gateway.catalogs.conclude(gateway.catalog.without_table(aside).with_table(table))
+    return table
+
+
+def _build(creation: Creation, table: Table) -> Result:
+    """Make a new table on its shards, fill it if there is a query, show it."""
+    gateway = creation.gateway
+    gateway.catalogs.publish(gateway.catalog.with_table(table))
+    try:
+        count = _make(creation, table)
+        gateway.views.show(table)
+        gateway.catalogs.publish(gateway.catalog.with_table(replace(table, state=TableState.READY)))
+    except BaseException as error:
+        gateway.views.hide(table)
+        _take_back(gateway, table, error)
+        raise
+    return created(count)
+
+
+def _replace(creation: Creation, existing: Table, table: Table) -> Result:
+    """CREATE OR REPLACE: the new table is made and filled beside the old one, and takes its name at the end."""
+    gateway = creation.gateway
+    aside = replace(table, name=table.name + REPLACEMENT)
+    gateway.catalogs.publish(gateway.catalog.with_table(aside))
+    try:
+        with shown_as(aside.name, table.name):
+            count = _make(creation, aside)
+        aside = replace(aside, state=TableState.READY)
+        decided = gateway.catalog.with_table(aside).with_table(replace(existing, state=TableState.DROPPING))
+        gateway.catalogs.publish(decided)
+    except BaseException as error:
+        _take_back(gateway, aside, error)
+        raise
+    finish_replacement(gateway, existing, aside)
+    return created(count)
+
+
+def _replace_over_groups(creation: Creation, existing: GroupedTable, table: Table) -> Result:
+    """The same for an old table over groups: no shard has its name, so one change of the catalog does it."""
+    gateway = creation.gateway
+    gateway.catalogs.publish(gateway.catalog.with_table(table))
+    try:
+        count = _make(creation, table)
+        ready = replace(table, state=TableState.READY)
+        gateway.catalogs.publish(given_up(gateway.catalog, existing).with_table(ready))
+    except BaseException as error:
+        _take_back(gateway, table, error)
+        raise
+    gateway.views.hide_over_groups(existing)
+    gateway.views.show(table)
+    return created(count)
+
+
+def _take_back(gateway: Gateway, table: Table, failure: BaseException) -> None:
+    """Take back a table that could not be finished. What the disk refuses now is swept when the database opens."""
+    if isinstance(failure, Error) and not failure.outcome_known:
+        return  # The disk may have it finished; opening the database again finds out.
+    with suppress(Error):
+        sweep(gateway, [table])
+
+
+def _make(creation: Creation, table: Table) -> int | None:
+    """Make the table on its shards, and fill it if there is a query: the number of rows then."""
+    gateway, connections, create = creation.gateway, creation.connections, creation.create
+    columns = full_type_names(gateway, on_shards(create.columns_sql))
+    if creation.pattern is not None:
+        columns = f"AS {creation.pattern}"
+    settings = connections.transactions.deviating()  # Replay must bind the expressions in the same way.
+    with connections.transactions.atomic(table.homes) as writers:
+        for number in range(table.strategy.shard_count):
+            home = table.placements[number]
+            writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
+            sql = f"CREATE TABLE {shard_table(table, number)} {columns}"
+            duck.execute(writers[home].connection, sql)
+            writers[home].record(Operation(sql, settings=settings))
+    if create.query is None:
+        return None
+    if not create.with_data:
+        return 0
+    names = ", ".join(quote_identifier(column.name) for column in table.columns)
+    query = f"SELECT * FROM ({create.query}\n) AS source({names})"
+    with connections.transactions.changing(""):
+        job = Load(table, tuple(column.name for column in table.columns), query, creation.parameters)
+        with room_for(gateway, connections, query, creation.parameters):
+            return load(connections, participant_of(gateway, connections, table), job).count
+
+
+def created(count: int | None) -> Result:
+    """The result of a CREATE TABLE. count: of the rows that its query gave; None if it has none."""
+    if count is None:
+        return Result((), "CREATE TABLE")
+    return Result((), f"SELECT {count}", rowcount=count)
+
+
+def _create_elsewhere(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    create: CreateTable,
+    parameters: Parameters,
+) -> Result:
+    """A temporary table, or one in a database that the user attached: DuckDB's own business, unsharded."""
+    if create.clause != ShardClause(position=create.clause.position):
+        raise ProgrammingError(
+            f"cannot {'sort' if create.clause.sort_key else 'shard'} temporary tables or tables in attached databases",
+            sqlstate="42P16",
+            position=create.clause.position,
+        )
+    with room_for(gateway, connections, create.query or "", parameters):
+        connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
+        counted = duck.guarded(connection.fetchall) if create.query is not None else []
+    return created(counted[0][0] if counted else None)

@@ -1,0 +1,102 @@
+"""One change of definitions as a part of the session's transaction.
+
+Promises: before anything is changed on a shard or in the catalog, the catalog has the way back from it.
+Leaves to others: the change itself, which runs as it does outside of a transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+
+from ....catalog import model
+from ....catalog.model import Catalog
+from ....catalog.resharding import Stage
+from ....catalog.uncommitted import Level, Uncommitted
+from ....errors import InternalError, OperationalError
+from ....executor.context import Context
+from ....executor.uncommitted_ddl import check_seen
+from ....executor.used_tables import read_by
+from ....gateway.connections.table_locks import check_not_redefined
+from ....gateway.gateway import Gateway
+from ....parser.classify import StatementKind
+from ....parser.statement import Statement
+from ....transactions.transaction import Transaction
+from .images import with_images
+from .reach import changed_by, keys_affected_by
+from .rollback import CatalogUndo, uncommitted_of
+
+
+@contextmanager
+def in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Iterator[None]:
+    """While a transaction that has the locks for it runs DDL, with the write lock. Raises errors.Error."""
+    gateway, defining = context.gateway, context.connections.transactions.definitions
+    gateway.transactions.definitions = gateway.shared(CatalogUndo)
+    defining.prepare(transaction, keys_affected_by(gateway, statement))
+    check_not_redefined(transaction, partial(read_by, context, statement.text))
+    if transaction.unseen:
+        check_seen(context, transaction, statement)
+    with gateway.write_lock:
+        gateway.shard_files.ensure([])  # The reference shard will tell whether it has committed.
+        uncommitted = _prepared(context, transaction, statement)
+        if uncommitted != gateway.catalog.uncommitted:
+            gateway.catalogs.publish(replace(gateway.catalog.next_version(), uncommitted=uncommitted))
+        ends_sequences = statement.kind in (StatementKind.DROP, StatementKind.ALTER) or statement.or_replace
+        sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
+        with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
+            yield
+    context.connections.snapshots.take_anew(transaction)
+
+
+def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
+    """The way back from the rows that the transaction has written, and from what the statement changes in place."""
+    gateway, defining = context.gateway, context.connections.transactions.definitions
+    catalog = gateway.catalog
+    if any(task.stage is Stage.SWITCHING for task in catalog.resharding.tasks):
+        raise OperationalError(
+            "cannot run DDL in a transaction block while a table is switching to a new layout",
+            sqlstate="55006",
+            hint="Retry the transaction shortly. SHOW TASKS shows whether the switch is blocked.",
+            retryable=True,
+        )
+    levels = uncommitted_of(gateway, transaction).levels if defining.level else ()
+    if defining.begin_level(transaction):
+        levels = (*levels, Level.of(catalog))
+    uncommitted = Uncommitted(transaction.id, levels)
+    written = [table for key in sorted(defining.written(transaction)) if (table := catalog.table(*key))]
+    uncommitted = with_images(gateway, uncommitted, written, with_rows=True)
+    if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
+        return uncommitted
+    tables, may_lose = changed_by(gateway, statement)
+    uncommitted = with_images(gateway, uncommitted, tables, with_rows=may_lose)
+    if statement.kind is StatementKind.ALTER and tables:
+        return uncommitted.with_altered(tables[0].key)
+    return uncommitted
+
+
+def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
+    """A catalog that the statement is about to save, with the way back to the tables and sequences that it lacks.
+
+    sequences: those that there were before the statement, as far as they had come.
+    """
+    before = gateway.catalog
+    if before.uncommitted is None:
+        raise InternalError("transaction ran DDL that is not recorded in the catalog")
+    gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
+    uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
+    level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}
+    changed = {one.key for one in before.sequences if not _counts_on(one, now.get(one.key))}
+    changed -= {one.key for one in level.sequences}
+    kept = (*level.sequences, *(one for one in sequences if one.key in changed))
+    return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))
+
+
+def _counts_on(before: model.Sequence, after: model.Sequence | None) -> bool:
+    """Whether a sequence goes on as it was, whoever owns it."""
+    return after is not None and (after.sql, after.reserved, after.first) == (
+        before.sql,
+        before.reserved,
+        before.first,
+    )

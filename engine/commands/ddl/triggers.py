@@ -1,0 +1,225 @@
+"""CREATE TRIGGER, DROP TRIGGER, and what other definitions do to triggers.
+
+DuckDB judges a new trigger, on the outline of the database with the triggers that are there, and tells what its body
+needs. No shard has it, so nothing that runs a log again can fire it.
+Promises: what a body needs is not dropped, replaced or renamed, but by CASCADE, which takes the trigger along.
+Leaves to others: firing them (`executor/dml/triggers.py`). Those of temporary and attached tables are DuckDB's own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from ...access.roles import RELATION, Object
+from ...catalog.model import Definition
+from ...catalog.triggers import TRIGGER, Trigger, kept_name, triggers_of, with_triggers
+from ...errors import Error, NotSupportedError, ProgrammingError
+from ...gateway.composed import shown_as
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.outline import NAME, outline
+from ...gateway.results.result import Result
+from ...parser.bodies import definition_kind
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.names import check_spelling, name_at
+from ...parser.statement import Statement
+from ...parser.table_lists import dropped_names
+from ...parser.target import name_of_target, start_of_target
+from ...parser.triggers import parse_trigger, trigger_and_table, with_column_renamed
+from ...storage import duck
+from ...types import quote_identifier
+
+_MADE = f"""
+    WITH made AS (
+        FROM system.main.duckdb_triggers()
+        WHERE database_name = '{NAME}' AND schema_name = $1 AND table_name = $2 AND trigger_name = $3),
+    known(oid, kind, schema_name, name) AS (
+        SELECT table_oid, '{RELATION}', schema_name, table_name FROM system.main.duckdb_tables()
+        UNION ALL SELECT view_oid, '{RELATION}', schema_name, view_name FROM system.main.duckdb_views()
+        UNION ALL SELECT sequence_oid, '{RELATION}', schema_name, sequence_name FROM system.main.duckdb_sequences()
+        UNION ALL SELECT type_oid, 'TYPE', schema_name, type_name FROM system.main.duckdb_types()
+        UNION ALL SELECT function_oid, if(function_type = 'macro', 'MACRO', 'MACRO TABLE'), schema_name, function_name
+        FROM system.main.duckdb_functions() WHERE database_name = '{NAME}')
+    SELECT sql, (SELECT list([kind, schema_name, name]) FROM system.main.duckdb_dependencies() JOIN known ON oid = objid
+                 WHERE refobjid = trigger_oid AND deptype = 'n')
+    FROM made
+"""
+_KINDS = {"TABLE": RELATION, "VIEW": RELATION, "SEQUENCE": RELATION, "FUNCTION": "MACRO"}
+"""Under which the catalog has what statements call otherwise."""
+_BEFORE_TABLES = frozenset({"ON", "INTO", "UPDATE", "FROM", "JOIN", "USING"})
+_REPLACING = frozenset(
+    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
+)
+
+
+def define_trigger(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
+    """Run a CREATE TRIGGER or DROP TRIGGER. The caller holds the write lock. Raises errors.Error."""
+    sql = statement.text
+    done = Result((), "DROP TRIGGER" if statement.kind is StatementKind.DROP else "CREATE TRIGGER")
+    duck.parse(connections.gateway, sql)
+    name, table_name = trigger_and_table(sql) or ("", ("",))
+    table = gateway.find_listed(table_name)
+    if table is None:
+        duck.execute(connections.gateway, sql)
+        return done
+    key = (TRIGGER, table.schema.lower(), kept_name(name, table.name).lower())
+    same = [one for one in triggers_of(gateway.catalog) if one.definition.key == key]
+    check_spelling(name, (one.parts.name for one in same))
+    if statement.kind is StatementKind.DROP:
+        if same:
+            gateway.catalogs.publish(gateway.catalog.without_definition(*key))
+        elif not statement.if_exists:
+            raise ProgrammingError(
+                f'Trigger with name "{name}" does not exist on table "{table.name}"',
+                sqlstate="42704",
+                hint="Use duckdb_triggers() to list the triggers.",
+            )
+    else:
+        text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(gateway, sql))
+        made = _judged(gateway, text)
+        if not same or statement.or_replace:
+            gateway.catalogs.publish(gateway.catalog.with_definition(made))
+        elif not statement.if_exists:
+            raise ProgrammingError(
+                f'Trigger with name "{name}" already exists!',
+                sqlstate="42710",
+                hint="Use CREATE OR REPLACE TRIGGER to replace it.",
+            )
+    gateway.views.show_triggers()
+    return done
+
+
+def _judged(gateway: Gateway, definition: Definition) -> Definition:
+    """The definition of a trigger that DuckDB takes, with what it tells of it. Raises errors.Error."""
+    parts = parse_trigger(definition.sql)
+    with outline(gateway) as made, shown_as(NAME, HOME):
+        connection = made.connection
+        duck.execute(connection, f"USE {NAME}")
+        for other in triggers_of(gateway.catalog):
+            with suppress(Error):  # A column may have been added that its body does not fill.
+                if other.definition.key != definition.key:
+                    duck.execute(connection, other.definition.sql)
+        duck.execute(connection, definition.sql)
+        table = None if parts is None else gateway.find_listed(parts.table)
+        if parts is None or table is None:
+            raise NotSupportedError(
+                "this form of CREATE TRIGGER is not supported",
+                hint="Write names unquoted or in double quotes.",
+            )
+        ((shown, found),) = duck.rows(connection, _MADE, [table.schema, table.name, parts.name])
+    named = {(kind, schema.lower(), name.lower()) for kind, schema, name in found or ()}
+    needs = tuple(sorted(named & gateway.catalog.objects()))
+    return replace(definition, needs=needs, shown=shown)
+
+
+def _bare(gateway: Gateway, sql: str) -> str:
+    """A text with blanks where the name of this database qualifies another: its outline has another one."""
+    lexemes = significant(sql)
+    for at, lexeme in enumerate(lexemes[1:], 1):
+        is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."
+        name = (name_at(lexemes, at) or ((), at))[0] if is_first else ()
+        is_table = len(name) == 2 and lexemes[at - 1].upper in _BEFORE_TABLES
+        if is_table or (len(name) > 2 and gateway.has_schema(name[1])):
+            end = lexemes[at + 1].end
+            sql = sql[: lexeme.start] + " " * (end - lexeme.start) + sql[end:]
+    return sql
+
+
+@contextmanager
+def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]:
+    """Around a statement that defines something else than a trigger, and nothing temporary.
+
+    Raises ProgrammingError (2BP01) where a trigger is in its way. Afterwards those are gone that it has taken along.
+    """
+    if not any(one.kind == TRIGGER for one in gateway.catalog.definitions):
+        yield
+        return
+    triggers = triggers_of(gateway.catalog)
+    _keep(gateway, triggers)  # What a crash has left must not come to life with a new table.
+    targets = _targets(gateway, statement)
+    if statement.kind is StatementKind.ALTER:
+        left = [_altered(one, statement.text, targets) for one in triggers]
+    else:
+        others = [one for one in triggers if one.table not in targets]
+        left = others if statement.kind is StatementKind.CREATE_TABLE else triggers
+        ending = [lexeme.upper for lexeme in significant(statement.text)[-2:]]
+        if statement.kind is not StatementKind.DROP or "CASCADE" not in ending:
+            owned = [
+                one for one in gateway.catalog.sequences if one.owner and (RELATION, *one.owner) in targets
+            ]
+            _check_unneeded(others, targets | {(RELATION, *one.key) for one in owned})
+    yield
+    _keep(gateway, triggers_of(with_triggers(gateway.catalog, left)))
+
+
+def _keep(gateway: Gateway, triggers: list[Trigger]) -> None:
+    changed = with_triggers(gateway.catalog, triggers)
+    if changed is not gateway.catalog:
+        gateway.catalogs.publish(changed)
+    gateway.views.show_triggers()
+
+
+def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
+    """What a statement alters, drops or replaces."""
+    sql, kind = statement.text, statement.object_kind
+    if statement.kind is StatementKind.ALTER:
+        kind = "".join(lexeme.upper for lexeme in significant(sql)[1:2])
+    elif statement.kind is not StatementKind.DROP:
+        if statement.kind not in _REPLACING or not statement.or_replace:
+            return set()
+        kind = definition_kind(sql, kind)
+    several = dropped_names(sql) if statement.kind is StatementKind.DROP and kind == "TABLE" else None
+    names = [
+        name for name in several or [name_of_target(sql) or ()] if name and not gateway.is_elsewhere(name)
+    ]
+    places = [gateway.schema_and_name(name) for name in names]
+    return {(_KINDS.get(kind, kind), schema.lower(), name.lower()) for schema, name in places}
+
+
+def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
+    for target in sorted(targets):
+        needing = [one for one in triggers if target in one.definition.needs]
+        if needing:
+            raise _in_the_way("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
+
+
+def _altered(trigger: Trigger, sql: str, targets: set[Object]) -> Trigger:
+    """A trigger as it is after an ALTER. Raises ProgrammingError where its body could not follow."""
+    lexemes = significant(sql)
+    found = name_at(lexemes, start_of_target(lexemes))
+    action = [lexeme for lexeme in lexemes[found[1] :] if lexeme.text != ";"] if found else []
+    words = [lexeme.upper for lexeme in action]
+    renames = words[:1] == ["RENAME"] and words[1:2] != ["CONSTRAINT"]
+    for target in targets:
+        has_rows = target == trigger.table and (trigger.parts.old_table or trigger.parts.new_table)
+        is_needed = (has_rows or target in trigger.definition.needs) and (renames or _changes_column(words))
+        if is_needed or (target == trigger.table and words[:2] == ["RENAME", "TO"]):
+            raise _in_the_way(
+                "alter", target, [trigger], "Drop the trigger first, and recreate it afterward."
+            )
+    if not renames or trigger.table not in targets or len(action) < 4:
+        return trigger
+    old, new = action[-3].identifier, action[-1].text
+    before = trigger.definition
+    texts = [with_column_renamed(text, old, new) for text in (before.sql, before.shown)]
+    return replace(trigger, definition=replace(before, sql=texts[0], shown=texts[1]))
+
+
+def _changes_column(words: list[str]) -> bool:
+    """Whether the action of an ALTER TABLE drops a column or gives it another type."""
+    if words[:1] == ["DROP"]:
+        return words[1:2] != ["CONSTRAINT"]
+    return words[:1] == ["ALTER"] and "TYPE" in words[2:6]
+
+
+def _in_the_way(verb: str, target: Object, triggers: list[Trigger], hint: str) -> ProgrammingError:
+    return ProgrammingError(
+        f'Cannot {verb} entry "{target[2]}" because there are entries that depend on it.',
+        sqlstate="2BP01",
+        detail="\n".join(f"{one} depends on {quote_identifier(target[2])}." for one in triggers),
+        hint=hint,
+    )

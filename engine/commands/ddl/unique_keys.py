@@ -1,0 +1,159 @@
+"""Validates new unique keys and adds them to a table of the catalog.
+
+In a legacy table these are only the global keys, and a global unique index is an ordinary one on the shards.
+Promises: a key is taken only if DuckDB would take it for a table in one file, and if it means the same to all sessions.
+Leaves to others: checking rows (`gateway/constraints/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import count
+
+from ...catalog.declarations import LocalDeclaration
+from ...catalog.model import KeyKind, Table, UniqueKey
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.dml.volatility import unsteady_call
+from ...gateway.composed import at_position, shown_as
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import default_name, nullable_columns
+from ...parser.constraints import IndexClause, UniqueClause, with_columns
+from ...parser.lexer import significant
+from ...storage import duck
+from ...types import quote_identifier
+from .local_keys import local_key, spelled
+
+_SCRATCH = "__duckraft_keyed"
+
+
+def is_kept(table: Table, clause: UniqueClause) -> bool:
+    """Return whether a new constraint belongs in the catalog, and not in the DDL for the shards or groups."""
+    return table.has_bare_shards or is_global(table, clause)
+
+
+def is_global(table: Table, clause: UniqueClause) -> bool:
+    """Return whether no shard could enforce a constraint alone."""
+    return clause.deferrable or not table.colocates(clause.columns)
+
+
+def is_global_index(table: Table, clause: IndexClause) -> bool:
+    """Return whether no shard could enforce a unique index alone."""
+    return bool(clause.condition) or not table.colocates(clause.columns)
+
+
+def with_constraints(
+    gateway: Gateway, table: Table, clauses: Iterable[UniqueClause], taken: Collection[str] = ()
+) -> Table:
+    """A table with more unique keys. taken: the names of the constraints that DuckDB keeps. Raises errors.Error."""
+    for clause in clauses:
+        kind = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE
+        with at_position(clause.start + 1):
+            check_constraint(gateway, table, kind, clause.columns)
+        columns = spelled(table, clause.columns)
+        if is_global(table, clause):
+            name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
+            key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
+        else:
+            required = {one.name.lower() for one in table.columns} - nullable_columns(gateway.instance, table)
+            last = LocalDeclaration(checks_before=len(taken), not_nulls_before=len(required))
+            key = local_key(table, clause, last, required)
+        table = replace(table, unique_keys=(*table.unique_keys, key))
+        if clause.is_primary:
+            table = replace(table, primary_key=columns)
+    return table
+
+
+def check_constraint(gateway: Gateway, table: Table, kind: KeyKind, columns: Sequence[str]) -> None:
+    """Raise DuckDB's error if it would refuse such a key."""
+    with empty_copy(gateway, table, f", {kind} ({', '.join(map(quote_identifier, columns))})"):
+        pass
+
+
+def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause) -> UniqueKey:
+    """The key that a unique index means. Raises errors.Error."""
+    for text in (*clause.parts, clause.condition):
+        _check_steady(gateway, table, text)
+    check_index(gateway, table, clause)
+    columns = spelled(table, clause.columns)
+    return UniqueKey(name, KeyKind.INDEX, columns, () if all(columns) else clause.parts, clause.condition)
+
+
+def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
+    """Raise what DuckDB says to an index of these parts, and of the condition as one more."""
+    parts = ", ".join([*clause.parts, f"({clause.condition} AND true)"] if clause.condition else clause.parts)
+    # The catalog keeps these texts as they are, so they must not depend on the table's name.
+    with (
+        at_position(None),
+        shown_as(_SCRATCH, table.name),
+        empty_copy(gateway, replace(table, name=_SCRATCH)) as own,
+    ):
+        duck.execute(own, f"CREATE INDEX trial ON {_SCRATCH} ({parts})")
+
+
+def free_name(table: Table, given: str | None, usual: str, taken: Collection[str] = ()) -> str:
+    """The name of a new constraint: that given or, as in PostgreSQL, the usual one with a number if need be.
+
+    taken: the names of those that DuckDB keeps. Raises ProgrammingError.
+    """
+    known = {name.lower() for name in (*taken, *(key.name for key in table.kept_keys))}
+    if given is None:
+        return next(name for number in count() if (name := f"{usual}{number or ''}").lower() not in known)
+    if given.lower() in known:
+        raise ProgrammingError(
+            f'constraint "{given}" for relation "{table.name}" already exists', sqlstate="42710"
+        )
+    return given
+
+
+def without_key(table: Table, key: UniqueKey) -> Table:
+    """A table without one of its unique keys."""
+    left = tuple(other for other in table.unique_keys if other != key)
+    return replace(
+        table, unique_keys=left, primary_key=() if key.kind is KeyKind.PRIMARY else table.primary_key
+    )
+
+
+def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
+    """A key that knows a column by its new name."""
+    written = {before.lower(): quote_identifier(after)}
+    return replace(
+        key,
+        columns=tuple(after if name.lower() == before.lower() else name for name in key.columns),
+        expressions=tuple(with_columns(part, written) for part in key.expressions),
+        condition=with_columns(key.condition, written),
+    )
+
+
+@contextmanager
+def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator[duck.Connection]:
+    """Yield a connection with an empty temporary table of the same name and columns, on which DuckDB validates DDL."""
+    columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in table.columns)
+    with gateway.asking(about_rows=False) as connection:
+        duck.execute(connection, f"CREATE TEMP TABLE {quote_identifier(table.name)} ({columns}{constraint})")
+        yield connection
+
+
+def _check_steady(gateway: Gateway, table: Table, text: str) -> None:
+    """Refuse an expression that may have another value for another session, or later."""
+    lexemes = significant(text)
+    zoned = {column.name.lower() for column in table.columns if column.type.endswith("WITH TIME ZONE")}
+    why = None
+    if (call := unsteady_call(lexemes)) is not None:
+        why = f"call {call.text}"
+    elif gateway.calls_macro(text):
+        why = "call a macro, because macros can be replaced"
+    else:
+        for at, lexeme in enumerate(lexemes[:-1]):
+            asks_null = [one.upper for one in lexemes[at + 1 : at + 4] if one.upper != "NOT"][:2] == [
+                "IS",
+                "NULL",
+            ]
+            if lexeme.identifier.lower() in zoned and not asks_null:
+                why = f"use {lexeme.text}, whose values depend on the session's time zone"
+    if why is not None:
+        raise NotSupportedError(
+            f"a cross-shard or partial unique index cannot {why}",
+            hint="Store the value in a separate column, and index that column.",
+        )

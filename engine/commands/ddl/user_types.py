@@ -1,0 +1,106 @@
+"""Types that users have defined, in statements about distributed tables: each is written out in the place of its name.
+
+    CAST(m AS mood)    becomes    CAST(m AS ENUM('sad', 'ok'))
+
+DuckDB does the same when it makes a column. So groups keep no types, and have none that could be out of date.
+Promises: only what stands where a type must is taken for one; a column may have the name of its type.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from ...parser.enums import type_body
+from ...parser.names import name_at
+from ...parser.reader import Reader
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_CASTS = frozenset({"CAST", "TRY_CAST"})
+_Types = Mapping[tuple[str, str], str]
+
+
+class _Known:
+    """The types of one database, written out, by folded schema and name."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: tuple[int, _Types] = (-1, {})
+
+    def types(self) -> _Types:
+        """Those of the catalog in force."""
+        catalog, (version, types) = self._gateway.catalog, self._known
+        if version != catalog.version:
+            types = {one.key[1:]: type_body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}
+            self._known = catalog.version, types
+        return types
+
+
+def written_out(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
+    """A statement without names of such types. is_columns: it is the parenthesis of a CREATE TABLE instead."""
+    return with_types_replaced(gateway, text, gateway.shared(_Known).types(), is_columns=is_columns)
+
+
+def with_types_replaced(
+    gateway: Gateway, text: str, types: _Types, *, is_columns: bool = False, default_schema: str = "main"
+) -> str:
+    """Returns a statement with other SQL for some types. types: that SQL, by their folded schema and name."""
+    lowered = text.lower()
+    if not any(name in lowered for _, name in types):
+        return text
+    reader = Reader(text)
+    starts = {*_of_casts(reader), *(_of_columns(reader) if is_columns else _of_alteration(reader))}
+    pieces, position = [], 0
+    for first, behind, name in sorted(found for start in starts for found in _names_in(reader, start)):
+        schema, last = gateway.schema_and_name(name if name[1:] else (default_schema, *name))
+        if (body := types.get((schema.lower(), last.lower()))) is not None:
+            pieces += [text[position : reader.lexemes[first].start], body]
+            position = reader.lexemes[behind - 1].end
+    return "".join([*pieces, text[position:]])
+
+
+def _of_casts(reader: Reader) -> Iterator[int]:
+    """Where the types of casts begin."""
+    for index in range(reader.end):
+        if reader.symbol(index) == "::":
+            yield index + 1
+        elif reader.word(index) in _CASTS and reader.symbol(index + 1) == "(":
+            inside = range(index + 2, reader.closing(index + 1) or 0)
+            depth = reader.depths[index] + 1
+            yield from (at + 1 for at in inside if reader.word(at) == "AS" and reader.depths[at] == depth)
+
+
+def _of_columns(reader: Reader) -> Iterator[int]:
+    for first, _ in reader.listed(1, reader.end - 1):
+        if reader.word(first) != "CONSTRAINT":
+            yield first + 1
+
+
+def _of_alteration(reader: Reader) -> Iterator[int]:
+    """Where the type begins that an ALTER TABLE gives a column."""
+    if reader.word(0) != "ALTER" or (at := reader.find(2, "ADD", "ALTER")) is None:
+        return
+    adds = reader.word(at) == "ADD"
+    at += 1
+    while reader.word(at) in ("COLUMN", "IF", "NOT", "EXISTS"):
+        at += 1
+    if adds and reader.word(at) != "CONSTRAINT":
+        yield at + 1
+    elif not adds and (word := reader.find(at + 1, "TYPE", end=min(at + 4, reader.end))) is not None:
+        yield word + 1
+
+
+def _names_in(reader: Reader, start: int) -> Iterator[tuple[int, int, tuple[str, ...]]]:
+    """(first lexeme, the one behind, name) of the type that begins here, or of those that it is made of."""
+    found = name_at(reader.lexemes, start) if start < reader.end else None
+    if found is None:
+        return
+    name, behind = found
+    if reader.symbol(behind) != "(":
+        yield start, behind, name
+    elif reader.word(start) in ("STRUCT", "ROW", "UNION", "MAP"):
+        has_fields = reader.word(start) != "MAP"
+        for first, _ in reader.listed(behind + 1, reader.closing(behind) or behind):
+            yield from _names_in(reader, first + has_fields)

@@ -1,0 +1,86 @@
+"""Columns that an ALTER fills with values that it would not fill in again: those of `random()`, or of `now()`.
+
+The statement runs as it stands; behind it, the log gets the values that it gave, as an UPDATE of every row.
+Leaves to others: running and recording it (`shard_changes.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ...catalog.model import Table
+from ...errors import NotSupportedError
+from ...executor.dml.identity import Identity, identity_of, matched, old_name
+from ...executor.dml.volatility import unsteady_call
+from ...gateway.columns import insertable_columns
+from ...gateway.gateway import Gateway
+from ...gateway.participants.logged_rows import logged_rows
+from ...gateway.shards.names import shard_table
+from ...lazy import dataclass
+from ...parser.lexer import Lexeme, significant
+from ...parser.names import name_at
+from ...storage import duck
+from ...storage.operations import Operation
+from ...storage.rows import ROWS_NAME
+from ...storage.settings import Settings
+from ...types import quote_identifier
+
+_VALUE = '"duckraft value"'
+_BEFORE_NAME = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})
+
+
+@dataclass(frozen=True, slots=True)
+class FilledColumn:
+    """A column of a table that is filled so. identity: of the rows, without this column."""
+
+    table: Table
+    name: str
+    identity: Identity
+
+    def operation(self, connection: duck.Connection, shard: int, settings: Settings) -> Operation | None:
+        """The UPDATE that gives the rows of a shard the values that they have; None if there are no rows.
+
+        connection: inside the transaction that has filled the column. Raises errors.Error.
+        """
+        target, column = shard_table(self.table, shard), quote_identifier(self.name)
+        given = [f"{quote_identifier(name)} AS {old_name(name)}" for name in self.identity.names]
+        query = f"SELECT {', '.join([*given, f'{column} AS {_VALUE}'])} FROM {target}"
+        types = [row[1] for row in duck.rows(connection, f"DESCRIBE {query}")]
+        rows = next(logged_rows(connection, query, types, is_open=True, whole=True), None)
+        if rows is None:
+            return None
+        source, found = matched(self.identity, ROWS_NAME, target, "true", ("s", "t"))
+        sql = f"UPDATE {target} AS t SET {column} = s.{_VALUE} FROM {source} WHERE {found}"
+        return Operation(sql, None, rows, settings)
+
+
+def filled_column(gateway: Gateway, table: Table, rest: Sequence[Lexeme]) -> FilledColumn | None:
+    """What an ALTER TABLE fills so, if anything. rest: behind the name of the table. Raises NotSupportedError."""
+    words = [lexeme.upper for lexeme in rest]
+    fills = words[:1] == ["ADD"] or (words[:1] == ["ALTER"] and "TYPE" in words)
+    call = unsteady_call(rest) if fills else None
+    if call is None:
+        return None
+    at = next(index for index in range(1, len(rest)) if words[index] not in _BEFORE_NAME)
+    name = rest[at].identifier
+    if at + 1 < len(rest) and rest[at + 1].text == ".":
+        raise NotSupportedError(
+            f"cannot fill a nested field with {call.text}",
+            hint="Add the field without a DEFAULT, then UPDATE the column.",
+            position=call.start + 1,
+        )
+    others = replace(table, columns=tuple(one for one in table.columns if one.name.lower() != name.lower()))
+    known = [one.column for one in insertable_columns(gateway, others)]
+    return FilledColumn(table, name, identity_of(gateway, others, known))
+
+
+def filled_again(gateway: Gateway, text: str) -> FilledColumn | None:
+    """The same for a statement as a shard gets it, whose change the catalog has already."""
+    lexemes = significant(text)
+    words = [lexeme.upper for lexeme in lexemes[:4]]
+    found = name_at(lexemes, 4 if words[2:] == ["IF", "EXISTS"] else 2)
+    if words[:2] != ["ALTER", "TABLE"] or found is None:
+        return None
+    table = gateway.catalog.table(*found[0][-2:])
+    return None if table is None else filled_column(gateway, table, lexemes[found[1] :])

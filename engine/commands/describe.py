@@ -1,0 +1,576 @@
+"""What a statement takes and gives, told before it runs: the types of its parameters, and its columns.
+
+Promises: nothing is run and nothing changes. A parameter has the type that the place where it stands asks for; where
+it could be anything, the one that was declared for it or, failing that, the first of a few with which DuckDB accepts
+the statement. Such a parameter is cast in the text that comes back, so that what was told stays true for every value.
+Leaves to others: statements of which only running them tells (`columns` is None).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from typing import Any
+
+from ..access import closed_files
+from ..admin.system_tables.population import fill_system_tables
+from ..errors import Error, ProgrammingError, QueryCanceledError
+from ..executor.context import Context
+from ..executor.dml.keys.bindable_sql import bindable
+from ..executor.prepared_statements import shard_of_target
+from ..executor.privileges import permission
+from ..executor.queries.row_numbers import with_rowids
+from ..lazy import dataclass
+from ..parser.advisory import parse_advisory
+from ..parser.classify import StatementKind
+from ..parser.explain import parse_explain
+from ..parser.fingerprint import number_parameters
+from ..parser.lexer import Kind, Lexeme, scan, significant
+from ..parser.locking import LockResource, parse_lock, without_row_locks
+from ..parser.names import name_at
+from ..parser.statement import Statement
+from ..parser.uniform_rows import with_unlike_rows
+from ..parser.writable_ctes import as_queries, changes_within, with_common
+from ..storage import duck
+from ..types import Column
+from .locks import TOKEN
+
+CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
+QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
+_SILENT = frozenset(StatementKind) - {
+    StatementKind.EXPLAIN,
+    StatementKind.EXPLAIN_ROUTE,
+    StatementKind.SHOW_CATALOG,
+    StatementKind.PREPARED,
+    StatementKind.ADVISORY,
+    StatementKind.CHECKPOINT,
+    StatementKind.SETTING,
+}
+"""Kinds that give no rows, if they are neither queries nor changes."""
+
+_MOST_PARAMETERS = 65_535
+"""PostgreSQL's protocol counts them in two bytes."""
+_DIGITS = len(str(_MOST_PARAMETERS))
+_CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[]", "BIGINT[]")
+"""What a parameter may be that nobody has said anything about."""
+
+_CAST_TO_TEXT = re.compile(r"\$\d+::(?:varchar|text)\b(?!\s*\[|\s+array\b)", re.IGNORECASE)
+_WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
+_TOLD_BY_TEXT = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
+"""First words of queries that DESCRIBE takes; SHOW, CALL and others are queries too."""
+
+_LONGEST_TEXT = 10_000
+"""Of a statement whose description is kept."""
+
+
+@dataclass(frozen=True, slots=True)
+class Described:
+    """A statement before it runs.
+
+    sql: the text to run, with its parameters numbered. parameters: the DuckDB type of each, in order. columns: of its
+    rows, none for a statement without; None if only running it tells.
+    """
+
+    sql: str
+    kind: StatementKind
+    parameters: tuple[str, ...]
+    columns: tuple[Column, ...] | None
+
+
+class Descriptions:
+    """What was told of statements, for all sessions of a database. Safe for threads.
+
+    size: how many are kept. Those of long texts are not: a client makes them in a loop, and their bytes would add up.
+    """
+
+    def __init__(self, size: int = 4096) -> None:
+        self._size = size
+        self._known: OrderedDict[Hashable, Described] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def get(self, key: Hashable) -> Described | None:
+        """What is known of this key."""
+        with self._lock:
+            found = self._known.get(key)
+            if found is not None:
+                self._known.move_to_end(key)
+            return found
+
+    def keep(self, key: Hashable, described: Described) -> None:
+        """Remember it, and forget what was not asked for the longest. What a session has prepared is its own."""
+        if len(described.sql) > _LONGEST_TEXT or described.kind is StatementKind.PREPARED:
+            return
+        with self._lock:
+            self._known[key] = described
+            if len(self._known) > self._size:
+                self._known.popitem(last=False)
+
+
+def parameter_count(sql: str) -> int:
+    """How many parameters a text with `$1`, `$2`, … has.
+
+    Raises ProgrammingError for named ones, and for numbers that no client can send a value for.
+    """
+    return max(_numbers(sql), default=0)
+
+
+def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) -> Described:
+    """What the one statement in `sql` takes and gives.
+
+    declared: the DuckDB types that are known of parameters, by their number; None for one that is not. Raises
+    errors.Error if the statement could not run.
+    """
+    given = Statement(sql)
+    statement = given.in_words(number_parameters(given.text))
+    text, kind = statement.text, statement.kind
+    count = max(parameter_count(text), len(declared))
+    known = [*declared, *[None] * (count - len(declared))]
+    if kind not in QUERIES | CHANGES:
+        return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, text, kind))
+    _type_changes_within(context, text, known)
+    asked = _bindable(context, text, kind)
+    with binding_connection(context, asked, kind) as connection:
+        joined = _joined_to_bytes(connection, asked) if None in known else {}
+        joined = {number: one for number, one in joined.items() if known[number - 1] is None}
+        asked = _with_casts(asked, joined)
+        inferred = _all_inferred(connection, asked) if count else {}
+        for number, array in _of_arrays(connection, asked).items() if count else ():
+            known[number - 1] = known[number - 1] or array
+        types, cast = _settled(connection, asked, known, inferred)
+        columns = _columns(connection, asked, kind, types)
+    return Described(_with_casts(text, cast | joined), kind, types, columns)
+
+
+def _type_changes_within(context: Context, sql: str, known: list[str | None]) -> None:
+    """Put the types of the parameters of the DML in a WITH clause into `known`."""
+    for one in changes_within(sql):
+        if one.is_at_top:
+            change = sql[one.start : one.end]
+            types = describe(context, with_common(one.before, change), known).parameters
+            for number in _numbers(change):
+                known[number - 1] = types[number - 1]
+
+
+def types_of_places(context: Context, sql: str) -> dict[int, str]:
+    """The DuckDB types that a query or a change asks for where its parameters stand, by their numbers.
+
+    Those that could be anything are not among them. Raises errors.Error if there is no such table to change.
+    """
+    sql = number_parameters(sql)
+    kind = Statement(sql).kind
+    if kind not in QUERIES | CHANGES:
+        return {}
+    asked = _bindable(context, sql, kind)
+    with binding_connection(context, asked, kind) as connection:
+        asked = _with_casts(asked, _joined_to_bytes(connection, asked))
+        return _all_inferred(connection, asked)
+
+
+def binder_errors(context: Context, sql: str) -> Iterator[str]:
+    """What DuckDB's binder objects to in a query or DML: first in the DML of its WITH clause. Raises errors.Error."""
+    for one in changes_within(sql):
+        if one.is_at_top:
+            yield from binder_errors(context, with_common(one.before, sql[one.start : one.end]))
+    kind = Statement(sql).kind
+    if kind in QUERIES | CHANGES:
+        asked = _bindable(context, sql, kind)
+        with binding_connection(context, asked, kind) as connection:
+            told = duck.rows(
+                connection, "SELECT system.main.json_serialize_plan(?::VARCHAR) ->> 'error_message'", [asked]
+            )
+        yield told[0][0] or ""
+
+
+def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
+    """A text with the same parameters and columns that DuckDB can bind."""
+    fill_system_tables(context.gateway, sql)
+    asked = as_queries(without_row_locks(sql))
+    if kind in QUERIES:
+        asked = with_rowids(context, asked)
+    asked = bindable(context, asked, kind)
+    if Statement(sql).names_files:
+        from .files.input_files import with_readable_files
+
+        asked = with_readable_files(context, asked)
+    return asked
+
+
+def _told(context: Context, text: str, kind: StatementKind) -> tuple[Column, ...] | None:
+    """The columns of what is neither a query nor a change; None if only running it tells, which does no harm then."""
+    match kind:
+        case StatementKind.ADMIN:
+            from ..admin import registry  # Late: no other statement needs it.
+
+            return registry.columns_of(text)
+        case StatementKind.EXPLAIN:
+            return (Column("plan", "JSON" if parse_explain(text).format == "json" else "VARCHAR"),)
+        case StatementKind.ADVISORY:
+            call = parse_advisory(text)
+            return None if call is None else (call.result,)
+        case StatementKind.LOCK:
+            lock = parse_lock(text)
+            return (TOKEN,) if isinstance(lock, LockResource) and lock.ttl_ms is not None else ()
+        case StatementKind.PREPARED:
+            return _told_of_prepared(context, significant(text))
+    return () if kind in _SILENT else None
+
+
+def _told_of_prepared(context: Context, lexemes: list[Lexeme]) -> tuple[Column, ...] | None:
+    """Those of the statement that an EXECUTE runs; PREPARE and DEALLOCATE have none."""
+    name = lexemes[1].identifier.lower() if len(lexemes) > 1 and lexemes[0].upper == "EXECUTE" else ""
+    prepared = context.prepared.get(name)
+    if prepared is None:
+        return ()
+    return describe(context, _with_numbers(prepared.sql, prepared.parameters)).columns
+
+
+def _with_numbers(sql: str, parameters: Sequence[str]) -> str:
+    """The text with a number for each of its parameters, which may have names."""
+    pieces: list[str] = []
+    position = 0
+    for lexeme in scan(sql):
+        if lexeme.kind is Kind.PARAMETER:
+            pieces += [sql[position : lexeme.start], f"${parameters.index(lexeme.text[1:]) + 1}"]
+            position = lexeme.end
+    return "".join(pieces) + sql[position:]
+
+
+def _is_number(name: str) -> bool:
+    """Whether this is the number of a parameter; what Unicode has beside 0 to 9 is a name."""
+    return name.isascii() and name.isdigit()
+
+
+def _numbers(sql: str) -> set[int]:
+    """The numbers of the parameters that are in a text."""
+    found: set[int] = set()
+    for lexeme in scan(sql):
+        if lexeme.kind is not Kind.PARAMETER or lexeme.text == "?":
+            continue
+        name, position = lexeme.text[1:], lexeme.start + 1
+        if not _is_number(name):
+            raise ProgrammingError(
+                f"named parameter {lexeme.text} is not supported here",
+                sqlstate="42P02",
+                position=position,
+                hint="Use numbered parameters: $1, $2, …",
+            )
+        if not 0 < len(name) <= _DIGITS or not 0 < int(name) <= _MOST_PARAMETERS:
+            raise ProgrammingError(
+                f"there is no parameter {lexeme.text[:20]}",
+                sqlstate="42P02",
+                position=position,
+                hint=f"Parameters are numbered from $1 to ${_MOST_PARAMETERS}.",
+            )
+        found.add(int(name))
+    return found
+
+
+def binding_connection(
+    context: Context, sql: str, kind: StatementKind
+) -> AbstractContextManager[duck.Connection]:
+    """Where the statement can be bound: for a change, where its target is a table.
+
+    Not on the session's own connections, where an error would end a transaction, but for what only they know.
+    """
+    shard = shard_of_target(context, sql) if kind in CHANGES else None
+    may_read_files = context.may_read_files or permission.may_read_files(context)
+    if not may_read_files:
+        context.gateway.access.keep_files_out()  # It may be the first that the server sees of such a client.
+        closed_files.check(sql)
+    if shard is None and context.has_own_state:
+        context.connections.permit_files(is_permitted=may_read_files)
+        return nullcontext(context.connections.gateway)
+    return context.connections.reader(shard, may_read_files=may_read_files)
+
+
+def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
+    """The types that the places of parameters ask for.
+
+    Each that DuckDB leaves open takes a plan. So a long list is cut short, and what is cast to a text is not asked for.
+    """
+    short, like = with_unlike_rows(sql)
+    asked = _numbers(_CAST_TO_TEXT.sub("NULL", short))
+    found = dict.fromkeys(_numbers(short) - asked, "VARCHAR")
+    found |= _inferred(connection, short, sorted(asked)) if asked else {}
+    return {number: found[first] for number, first in like.items() if first in found} | found
+
+
+def _inferred(connection: duck.Connection, sql: str, numbers: Sequence[int]) -> dict[int, str]:
+    """The types that the places of these parameters ask for, while the others are NULL.
+
+    DuckDB tells none where it cannot tell all: then those of each half, so that one that is open costs few questions.
+    """
+    found = _bound_types(connection, _replaced(sql, lambda number: None if number in numbers else "NULL"))
+    if found is not None or len(numbers) < 2:
+        return found or {}
+    middle = len(numbers) // 2
+    return _inferred(connection, sql, numbers[:middle]) | _inferred(connection, sql, numbers[middle:])
+
+
+def _of_arrays(connection: duck.Connection, sql: str) -> dict[int, str]:
+    """The types of those that are compared by ANY or ALL: arrays of what stands on the other side.
+
+    DuckDB does not tell them, but what it asks for where a single value is compared.
+    """
+    if _WITH_ANY.search(sql) is None:
+        return {}
+    lexemes = significant(sql)
+    found = [
+        (lexeme, int(lexemes[index + 2].text[1:]))
+        for index, lexeme in enumerate(lexemes[:-3])
+        if lexeme.upper in ("ANY", "ALL", "SOME")
+        and lexemes[index + 2].kind is Kind.PARAMETER
+        and (lexemes[index + 1].text, lexemes[index + 3].text) == ("(", ")")
+    ]
+    text = "".join(
+        sql[start:end]
+        for start, end in zip(
+            [0, *(lexeme.end for lexeme, _ in found)],
+            [*(lexeme.start for lexeme, _ in found), len(sql)],
+            strict=True,
+        )
+    )
+    types = _inferred(connection, text, sorted({number for _, number in found}))
+    return {number: f"{kind}[]" for number, kind in types.items()}
+
+
+def _joined_to_bytes(connection: duck.Connection, sql: str) -> dict[int, str]:
+    """The parameters that `||` joins to bytes, with that type: DuckDB leaves them open, and makes a text of all."""
+    if "||" not in sql:
+        return {}
+    lexemes = significant(sql)
+    beside = {
+        lexeme.text[1:]
+        for index, lexeme in enumerate(lexemes)
+        if lexeme.kind is Kind.PARAMETER
+        and "||"
+        in (one.text for one in (*lexemes[max(index - 1, 0) : index], *lexemes[index + 1 : index + 2]))
+    }
+    if not beside:
+        return {}
+    assumed = _with_casts(sql, {int(name): "BLOB" for name in beside})
+    others = _replaced(assumed, lambda number: None if str(number) in beside else "NULL")
+    return dict.fromkeys(_operands_of_bytes(_plan(connection, others), beside), "BLOB")
+
+
+def _operands_of_bytes(part: Any, beside: set[str]) -> Iterator[int]:
+    """Those of the parameters `beside` that stand in a plan where a function makes bytes of them and of other bytes."""
+    if isinstance(part, dict):
+        if (
+            part.get("expression_class") == "BOUND_FUNCTION"
+            and part["return_type"]["id"] == "BLOB"
+            and not _is_made_of(part, beside)
+        ):
+            yield from (int(one["identifier"]) for one in part["children"] if one.get("identifier") in beside)
+        part = list(part.values())
+    if isinstance(part, list):
+        for inner in part:
+            yield from _operands_of_bytes(inner, beside)
+
+
+def _is_made_of(part: dict[str, Any], parameters: set[str]) -> bool:
+    """Whether there is nothing but these parameters in an expression."""
+    inner = part.get("children") or ()
+    return part.get("identifier") in parameters or (
+        bool(inner) and all(_is_made_of(one, parameters) for one in inner)
+    )
+
+
+def _bound_types(connection: duck.Connection, sql: str) -> dict[int, str] | None:
+    """The types of the parameters in DuckDB's plan; None if it cannot make one without their values."""
+    plan = _plan(connection, sql)
+    if plan is None:
+        return None
+    found: dict[int, str] = {}
+    _collect(plan, found)
+    return found
+
+
+def _plan(connection: duck.Connection, sql: str) -> dict[str, Any] | None:
+    try:
+        text = duck.rows(connection, "SELECT system.main.json_serialize_plan(?::VARCHAR)", [sql])[0][0]
+        plan: dict[str, Any] = json.loads(text)
+    except QueryCanceledError:
+        raise
+    except (Error, ValueError):
+        return None
+    return None if plan.get("error") else plan
+
+
+def _collect(part: Any, found: dict[int, str]) -> None:
+    if isinstance(part, dict):
+        if part.get("expression_class") == "BOUND_PARAMETER":
+            kind = type_text(part["return_type"])
+            if kind is not None and _is_number(part["identifier"]):
+                found[int(part["identifier"])] = kind
+        for inner in part.values():
+            _collect(inner, found)
+    elif isinstance(part, list):
+        for inner in part:
+            _collect(inner, found)
+
+
+def type_text(told: dict[str, Any]) -> str | None:
+    """The name of a type that a serialized plan tells; None where it is open."""
+    name, info = str(told["id"]), told.get("type_info") or {}
+    if info.get("alias") == "JSON":
+        return "JSON"
+    match name:
+        case "UNKNOWN" | "ANY" | "SQLNULL" | "INVALID" | '"NULL"':
+            return None
+        case "INTEGER_LITERAL":
+            return "BIGINT"
+        case "STRUCT" | "MAP":
+            return "JSON"  # As clients are told what such columns hold.
+        case "STRING_LITERAL" | "ENUM" | "UNION" | "VARIANT":
+            return "VARCHAR"  # Which DuckDB casts where it stands.
+        case "DECIMAL":
+            return f"DECIMAL({info.get('width', 18)},{info.get('scale', 3)})"
+        case "LIST" | "ARRAY":
+            child = type_text(info["child_type"])
+            if child == "JSON" and (info["child_type"].get("type_info") or {}).get("alias") != "JSON":
+                return child  # One document, as clients are told of such columns.
+            size = info.get("size", "") if name == "ARRAY" else ""
+            return None if child is None else f"{child}[{size}]"
+    return name
+
+
+def _settled(
+    connection: duck.Connection, sql: str, declared: Sequence[str | None], inferred: dict[int, str]
+) -> tuple[tuple[str, ...], dict[int, str]]:
+    """The type of each parameter, and those that must be cast since the statement leaves them open."""
+    types = [one or inferred.get(number) for number, one in enumerate(declared, start=1)]
+    cast = {number: one for number, one in enumerate(types, start=1) if one and number not in inferred}
+    unknown = (
+        [number for number in sorted(_numbers(sql)) if types[number - 1] is None] if None in types else []
+    )
+    texts = [_CANDIDATES[0] if number in unknown else one for number, one in enumerate(types, start=1)]
+    are_texts = len(unknown) > 1 and _binds(connection, sql, texts)  # One question for most statements.
+    for number in unknown:
+        found = _CANDIDATES[0] if are_texts else _first_fitting(connection, sql, types, number)
+        types[number - 1] = cast[number] = found
+    return tuple(one or "VARCHAR" for one in types), cast
+
+
+def _first_fitting(connection: duck.Connection, sql: str, types: Sequence[str | None], number: int) -> str:
+    """The first type with which the statement binds while others that are open are NULL; VARCHAR if none is."""
+    for candidate in _CANDIDATES:
+        if _binds(connection, sql, [*types[: number - 1], candidate, *types[number:]]):
+            return candidate
+    return _CANDIDATES[0]
+
+
+def _binds(connection: duck.Connection, sql: str, types: Sequence[str | None]) -> bool:
+    """Whether DuckDB can plan the statement with NULLs of these types for its parameters."""
+    with suppress(Error):
+        duck.execute(connection, f"EXPLAIN {_with_nulls(sql, types)}")
+        return True
+    return False
+
+
+def with_nulls(sql: str) -> str:
+    """The text with NULL for each parameter."""
+    return _replaced(number_parameters(sql), lambda _: "NULL")
+
+
+def _with_nulls(sql: str, types: Sequence[str | None]) -> str:
+    """The text with a NULL of its type for each parameter."""
+    return _replaced(sql, lambda number: _null(types[number - 1]))
+
+
+def _null(kind: str | None) -> str:
+    return "NULL" if kind is None else f"CAST(NULL AS {kind})"
+
+
+def _replaced(sql: str, replacement: Callable[[int], str | None]) -> str:
+    """The text with parameters replaced; None leaves one alone."""
+    pieces: list[str] = []
+    position = 0
+    for lexeme in scan(sql):
+        if lexeme.kind is Kind.PARAMETER:
+            new = replacement(int(lexeme.text[1:]))
+            if new is not None:
+                pieces += [sql[position : lexeme.start], new]
+                position = lexeme.end
+    return "".join(pieces) + sql[position:]
+
+
+def _with_casts(sql: str, cast: dict[int, str]) -> str:
+    if not cast:
+        return sql
+    return _replaced(sql, lambda number: f"CAST(${number} AS {cast[number]})" if number in cast else None)
+
+
+def _columns(
+    connection: duck.Connection, sql: str, kind: StatementKind, types: Sequence[str]
+) -> tuple[Column, ...] | None:
+    text = _with_nulls(sql, types)
+    if kind in CHANGES:
+        returned = _returned(text)
+        if returned is None:
+            return ()
+        rows = duck.rows(connection, f"DESCRIBE {returned}")
+        return tuple(Column(str(row[0]), str(row[1])) for row in rows)
+    first = significant(text)[0]
+    if (first.upper or first.text) not in _TOLD_BY_TEXT:
+        return None
+    rows = duck.rows(connection, f"DESCRIBE {text}")
+    return tuple(Column(str(row[0]), str(row[1])) for row in rows)
+
+
+def _returned(sql: str) -> str | None:
+    """A query with the columns of a change's RETURNING; None if it has none."""
+    lexemes = significant(sql)
+    depth, at = 0, None
+    for index, lexeme in enumerate(lexemes):
+        depth += {"(": 1, ")": -1}.get(lexeme.text, 0) if lexeme.kind is Kind.SYMBOL else 0
+        if depth == 0 and lexeme.upper == "RETURNING":
+            at = index
+    if at is None:
+        return None
+    return f"SELECT {sql[lexemes[at].end :]} FROM {_target(sql, lexemes)}"
+
+
+_VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
+_BEFORE_TARGET = _VERBS | {"INTO", "FROM", "OR", "REPLACE", "IGNORE"}
+_BEHIND_TARGET = frozenset(
+    {
+        "SET",
+        "VALUES",
+        "SELECT",
+        "WHERE",
+        "USING",
+        "DEFAULT",
+        "BY",
+        "ON",
+        "RETURNING",
+        "FROM",
+        "WITH",
+        "OVERRIDING",
+    }
+)
+
+
+def _target(sql: str, lexemes: list[Lexeme]) -> str:
+    """The name of the table that a change is about, with its alias."""
+    depth = 0
+    for index, lexeme in enumerate(lexemes):
+        depth += {"(": 1, ")": -1}.get(lexeme.text, 0) if lexeme.kind is Kind.SYMBOL else 0
+        if depth == 0 and lexeme.upper in _VERBS:
+            while lexemes[index].upper in _BEFORE_TARGET:
+                index += 1
+            found = name_at(lexemes, index)
+            if found is None:
+                break
+            behind = lexemes[found[1]] if found[1] < len(lexemes) else None
+            if behind is not None and behind.upper == "AS" and found[1] + 1 < len(lexemes):
+                behind = lexemes[found[1] + 1]
+            has_alias = behind is not None and behind.kind in (Kind.WORD, Kind.QUOTED)
+            if behind is not None and has_alias and behind.upper not in _BEHIND_TARGET:
+                return sql[lexemes[index].start : behind.end]
+            return sql[lexemes[index].start : lexemes[found[1] - 1].end]
+    raise ProgrammingError("statement has no target table", sqlstate="42601", position=1)

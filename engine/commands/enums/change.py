@@ -1,0 +1,143 @@
+"""Determines which columns a change of an enum affects, and rewrites stored SQL for it.
+
+PostgreSQL stores parsed expressions, so they follow a renamed type or label. Here they are text. A change is rejected
+whenever the text does not show for certain what a label or a list of labels belongs to.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ...catalog.model import Definition, Table
+from ...errors import Error, ProgrammingError
+from ...gateway.gateway import Gateway
+from ...lazy import dataclass
+from ...parser.enums import Action, RenameType, RenameValue, enum_sql, labels_in
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.names import name_at
+from ...types import Column, quote_identifier, quote_string
+from ..ddl.user_types import with_types_replaced
+
+_COMPARING = frozenset({"=", "<>", "!=", "<", "<=", ">", ">=", "IN", "NOT", "IS", "DISTINCT", "FROM"})
+_LISTING = frozenset({"(", ")", ",", "[", "ANY", "ARRAY"})
+
+
+@dataclass(frozen=True, slots=True)
+class EnumChange:
+    """One ALTER TYPE. before, after: the type, as DuckDB prints it."""
+
+    gateway: Gateway
+    definition: Definition
+    action: Action
+    before: str
+    after: str
+
+    @property
+    def name(self) -> str:
+        """The qualified name of the type after the change, as SQL."""
+        last = self.action.new if isinstance(self.action, RenameType) else self.definition.name
+        return f"{quote_identifier(self.definition.schema)}.{quote_identifier(last)}"
+
+    def columns_of(self, table: Table) -> list[Column]:
+        """Returns the columns of a table that the change affects. Raises ProgrammingError if that is uncertain."""
+        return [column for column in table.columns if self._affects(table, column)]
+
+    def _affects(self, table: Table, column: Column) -> bool:
+        """A column has no recorded type if it is older than that record, or was declared by its labels."""
+        if self.before not in column.type:
+            return False
+        same = [
+            one
+            for one in self.gateway.catalog.definitions
+            if one.kind == "TYPE" and (labels := labels_in(one.sql)) and enum_sql(labels) == self.before
+        ]
+        if any(one.key[1:] == column.enum for one in same):
+            return column.enum == self.definition.key[1:]
+        if isinstance(self.action, RenameType):
+            return False
+        if len(same) > 1:
+            raise ProgrammingError(
+                f'the type of column "{column.name}" of table "{table.name}" is ambiguous: '
+                f"{' and '.join(one.name for one in same)} have the same labels",
+                sqlstate="42P18",
+                hint=f"Name its type first with ALTER TABLE {quote_identifier(table.name)} ALTER COLUMN "
+                f"{quote_identifier(column.name)} TYPE.",
+            )
+        return True
+
+    def is_named_in(self, sql: str) -> bool:
+        """Returns whether SQL casts to the type by its name."""
+        return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: ""}) != sql
+
+    def rewritten(self, sql: str, tables: Sequence[Table], what: str, *, is_value: bool = False) -> str:
+        """Returns SQL that means after the change what `sql` means now. Raises ProgrammingError (2BP01).
+
+        tables: those that it may read. what: the object that has it. is_value: it computes a value of the type.
+        """
+        if isinstance(self.action, RenameType):
+            return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: self.name})
+        named = {lexeme.identifier.lower() for lexeme in significant(sql)}
+        columns = [(column, self._affects(table, column)) for table in tables for column in table.columns]
+        ours = {column.name.lower() for column, is_affected in columns if is_affected}
+        others = [column for column, is_affected in columns if not is_affected]
+        has_twin = any(self.before in one.type and one.name.lower() in named for one in others)
+        if not (is_value or self.is_named_in(sql) or (ours and (ours & named or not has_twin))):
+            return sql
+        if has_twin and self.before in sql:
+            raise self.obstacle(what)
+        sql = sql.replace(self.before, self.name)
+        if isinstance(self.action, RenameValue):
+            owners = {name: name in ours for name in ours ^ {one.name.lower() for one in others}}
+            spans = list(self._uses_of_label(sql, self.action.old, owners, what, is_value=is_value))
+            for start, end in reversed(spans):
+                sql = sql[:start] + quote_string(self.action.new) + sql[end:]
+        return sql
+
+    def _uses_of_label(
+        self, sql: str, label: str, owners: dict[str, bool], what: str, *, is_value: bool
+    ) -> Iterator[tuple[int, int]]:
+        """Yields the spans of the strings that are this label. owners: whether a column has the type, by name."""
+        lexemes = significant(sql)
+        for at, lexeme in enumerate(lexemes):
+            if lexeme.string != label:
+                if is_value and lexeme.string and lexeme.string[0] in "[{" and label in lexeme.string:
+                    raise self.obstacle(what)  # It is the text of an array.
+                continue
+            cast = self._cast_to(lexemes, at)
+            is_label = (
+                cast == self.definition.key[1:]
+                if cast
+                else is_value or owners.get(_compared_column(lexemes, at))
+            )
+            if is_label is None:
+                raise self.obstacle(what)
+            if is_label:
+                yield lexeme.start, lexeme.end
+
+    def _cast_to(self, lexemes: list[Lexeme], at: int) -> tuple[str, str] | None:
+        """Returns the key of the user-defined type that a string is cast to, or None."""
+        is_cast = any(one.text == "::" or one.upper == "AS" for one in lexemes[at + 1 : at + 2])
+        if not is_cast or (lexemes[at + 1].upper == "AS" and lexemes[at - 2].upper != "CAST"):
+            return None
+        schema, name = self.gateway.schema_and_name((name_at(lexemes, at + 2) or (("",), 0))[0])
+        key = schema.lower(), name.lower()
+        return key if any(one.key == ("TYPE", *key) for one in self.gateway.catalog.definitions) else None
+
+    def obstacle(self, what: str) -> Error:
+        """Returns the error for an object that cannot follow the change."""
+        return ProgrammingError(
+            f'cannot alter type "{self.definition.name}" because {what} depends on it',
+            sqlstate="2BP01",
+            hint="Drop or change that object, alter the type, and then restore the object.",
+        )
+
+
+def _compared_column(lexemes: list[Lexeme], at: int) -> str:
+    """Returns the lowercase name before a string in `name = 'a'` or `name IN ('a', 'b')`, or an empty string."""
+    is_compared = False
+    for lexeme in reversed(lexemes[:at]):
+        word = lexeme.upper or lexeme.text
+        is_compared = is_compared or word in _COMPARING
+        if word not in _COMPARING | _LISTING and lexeme.kind is not Kind.STRING:
+            return lexeme.identifier.lower() if is_compared else ""
+    return ""

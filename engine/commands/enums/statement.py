@@ -1,0 +1,199 @@
+"""Runs ALTER TYPE as ordinary DDL statements in one transaction.
+
+The statements are routed and authorized as the client's own are, so the client must own the type and all that uses it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import field
+
+from ...catalog.model import Definition, Table
+from ...cluster.forwarding.forwarding import catch_up
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...executor.dml.subtransactions import as_one
+from ...gateway.columns import described_columns
+from ...gateway.composed import at_position
+from ...gateway.connections.reach import reached
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import constraints_of, indexes_of
+from ...gateway.shards.names import user_table
+from ...gateway.shown_keys import whole_text
+from ...lazy import dataclass
+from ...parser.enums import (
+    Action,
+    AddValue,
+    RenameType,
+    RenameValue,
+    enum_sql,
+    labels_after,
+    labels_in,
+    type_body,
+)
+from ...parser.lexer import significant
+from ...types import Column, quote_identifier, quote_string
+from ..ddl.user_types import with_types_replaced
+from .change import EnumChange
+
+
+@dataclass(slots=True)
+class _Steps:
+    """The statements that run before and after the type and its columns change."""
+
+    before: list[str] = field(default_factory=list)
+    columns: list[str] = field(default_factory=list)
+    after: list[str] = field(default_factory=list)
+
+
+def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Result:
+    """Runs the statement, all of it or nothing. Raises errors.Error."""
+    gateway = context.gateway
+    context.connections.transactions.check_usable()
+    catch_up(context)
+    with as_one(context), at_position(None):
+        # This checks the privilege and locks out other DDL, so that the catalog stays as it is read below.
+        definition = _find(gateway, name)
+        context.run(_comment_on(gateway, definition, _name(definition))).close()
+        catch_up(context)
+        definition = _find(gateway, name)
+        labels = labels_in(definition.sql)
+        if labels is None and not isinstance(action, RenameType):
+            raise ProgrammingError(f'"{definition.name}" is not an enum', sqlstate="42809")
+        if isinstance(action, AddValue) and action.if_not_exists and action.label in (labels or ()):
+            context.notices.append(Notice(f'enum label "{action.label}" already exists, skipping', "42710"))
+        else:
+            before, after = enum_sql(labels or ()), enum_sql(labels_after(labels or (), action))
+            for sql in _statements(EnumChange(gateway, definition, action, before, after)):
+                context.run(sql).close()
+    return Result((), "ALTER TYPE")
+
+
+def _find(gateway: Gateway, name: tuple[str, ...]) -> Definition:
+    key = ("TYPE", *(part.lower() for part in gateway.schema_and_name(name)))
+    found = next((one for one in gateway.catalog.definitions if one.key == key), None)
+    if found is None or gateway.is_elsewhere(name):
+        raise ProgrammingError(f'type "{name[-1]}" does not exist', sqlstate="42704")
+    return found
+
+
+def _statements(change: EnumChange) -> list[str]:
+    gateway, definition, steps = change.gateway, change.definition, _Steps()
+    for table in gateway.catalog.listed_tables():
+        _check_table(change, table)
+        _add_table(change, table, steps)
+    steps.after += _definitions(change)
+    steps.after.append(_comment_on(gateway, definition, change.name))
+    if not isinstance(change.action, RenameType):
+        replacing = f"CREATE OR REPLACE TYPE {change.name} AS {change.after}"
+        return [*steps.before, replacing, *steps.columns, *steps.after]
+    if owner := gateway.catalog.access.owners.get(definition.key):
+        steps.after.append(f"ALTER TYPE {change.name} OWNER TO {quote_identifier(owner)}")
+    return [
+        f"CREATE TYPE {change.name} AS {type_body(definition.sql)}",
+        *steps.before,
+        *steps.columns,
+        *steps.after,
+        f"DROP TYPE {_name(definition)}",
+    ]
+
+
+def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
+    """Adds what converts a table's columns, and what replaces its defaults and constraints."""
+    gateway, alter, affected = change.gateway, f"ALTER TABLE {user_table(table)}", change.columns_of(table)
+    steps.columns += (f"{alter} {_conversion(change, table, column)}" for column in affected)
+    for one in described_columns(gateway, table).insertable:
+        what = f'the default of column "{one.column.name}" of table "{table.name}"'
+        default = change.rewritten(one.default or "", (), what, is_value=one.column in affected)
+        if default != (one.default or ""):
+            column = f"{alter} ALTER {quote_identifier(one.column.name)}"
+            steps.before.append(f"{column} DROP DEFAULT")
+            steps.after.append(f"{column} SET DEFAULT {default}")
+    converted = {one.name.lower() for one in affected if change.before != change.after}
+    for key in table.foreign_keys:
+        if converted.intersection(map(str.lower, key.columns)):  # Its two sides are converted one at a time.
+            steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(key.name)}")
+            steps.after.append(f"{alter} ADD {whole_text(None, key)}")
+    with gateway.asking(about_rows=False) as connection:
+        checks = [one for one in constraints_of(connection, table) if one.kind == "CHECK"]
+    for check in checks:
+        text = change.rewritten(check.text, [table], f'constraint "{check.name}" of table "{table.name}"')
+        if text != check.text:
+            steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(check.name)}")
+            steps.after.append(f"{alter} ADD CONSTRAINT {quote_identifier(check.name)} {text}")
+
+
+def _conversion(change: EnumChange, table: Table, column: Column) -> str:
+    """Returns the action of ALTER TABLE that gives a column the new type. DuckDB casts between enums by label."""
+    name, action = quote_identifier(column.name), change.action
+    dimensions = column.type.removeprefix(change.before)
+    if dimensions.strip("[]") or (isinstance(action, RenameValue) and dimensions not in ("", "[]")):
+        raise NotSupportedError(
+            f'cannot alter type "{change.definition.name}" because it is nested in the type of column '
+            f'"{column.name}" of table "{table.name}"',
+            hint="Convert the column to use VARCHAR first, and back afterwards.",
+        )
+    altering = f"ALTER {name} TYPE {change.name}{dimensions}"
+    if not isinstance(action, RenameValue):
+        return altering
+    text = f"CAST({'__label' if dimensions else name} AS VARCHAR)"
+    value = f"CASE {text} WHEN {quote_string(action.old)} THEN {quote_string(action.new)} ELSE {text} END"
+    return f"{altering} USING {f'list_transform({name}, lambda __label: {value})' if dimensions else value}"
+
+
+def _check_table(change: EnumChange, table: Table) -> None:
+    """Raises ProgrammingError if an index or a generated column would have to be rewritten."""
+    with change.gateway.asking(about_rows=False) as connection:
+        texts = {f'index "{one.name}"': one.sql for one in indexes_of(connection, table)}
+    texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
+    for index in table.indexes:
+        texts.setdefault(f'index "{index.name}"', index.definition)
+    for name, expression in described_columns(change.gateway, table).generated.items():
+        texts[f'generated column "{name}" of table "{table.name}"'] = expression
+    for what, text in texts.items():
+        if change.rewritten(text, [table], what) != text:
+            raise change.obstacle(what)
+
+
+def _definitions(change: EnumChange) -> Iterator[str]:
+    """Yields what replaces views and macros. Raises ProgrammingError for a trigger or a materialized view."""
+    catalog = change.gateway.catalog
+
+    def rewritten(sql: str, what: str) -> str:
+        return change.rewritten(sql, reached(sql, catalog, catalog.listed_tables()), what)
+
+    for (_, name), options in catalog.options.items():
+        if rewritten(options.query, what := f'materialized view "{name}"') != options.query:
+            raise change.obstacle(what)
+    for one in (one for one in catalog.definitions if one.kind not in ("SCHEMA", "TYPE")):
+        # A type's name means one in the object's own schema first.
+        types = (other for other in catalog.definitions if other.key[:2] == ("TYPE", one.key[1]))
+        names = {other.key[1:]: _name(other) for other in types}
+        sql = with_types_replaced(change.gateway, one.sql, names, default_schema=one.schema)
+        text = rewritten(sql, what := f'{one.kind.lower()} "{one.name}"')
+        if text != sql and (one.kind == "TRIGGER" or one.key[1:] in catalog.options):
+            raise change.obstacle(what)
+        # Replication groups have copies of macros, with the labels in place of the type's name.
+        if text != sql or (one.kind == "MACRO" and change.is_named_in(text)):
+            yield _or_replace(text)
+            yield from (comment.sql for comment in catalog.comments if comment.is_about(*one.key))
+
+
+def _or_replace(sql: str) -> str:
+    lexemes = significant(sql)
+    kind = 3 if lexemes[1].upper == "OR" else 1
+    kind += lexemes[kind].upper == "RECURSIVE"
+    name = kind + (4 if [one.upper for one in lexemes[kind + 1 : kind + 3]] == ["IF", "NOT"] else 1)
+    words = [one.text for one in lexemes[1 : kind + 1] if one.upper not in ("OR", "REPLACE")]
+    return f"CREATE OR REPLACE {' '.join(words)} {sql[lexemes[name].start :]}"
+
+
+def _comment_on(gateway: Gateway, definition: Definition, name: str) -> str:
+    """Returns the statement that gives the type `name` the comment that `definition` has now."""
+    texts = [quote_string(one.text) for one in gateway.catalog.comments if one.is_about(*definition.key)]
+    return f"COMMENT ON TYPE {name} IS {texts[0] if texts else 'NULL'}"
+
+
+def _name(definition: Definition) -> str:
+    return f"{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"

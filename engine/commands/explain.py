@@ -1,0 +1,350 @@
+"""EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE: plans, what running them cost, and shards, as rows.
+
+Promises: without ANALYZE nothing is run. With it a query is run and its rows are thrown away; a change is made, as
+PostgreSQL makes it.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..admin.system_tables.population import fill_system_tables
+from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
+from ..executor import prepared_statements
+from ..executor.context import Context
+from ..executor.queries.cardinality_feedback import learn_from_costs
+from ..executor.queries.index_scans import run_narrowed
+from ..executor.queries.queries import plan_anew, shards_read, shared_plan, stream
+from ..executor.queries.row_numbers import with_rowids
+from ..gateway.composed import Composed, at_position, check, numbered_from, part_of_statement
+from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS
+from ..gateway.services.access_control import EMBEDDED
+from ..gateway.shards.binding import attached_sql
+from ..parser.classify import StatementKind
+from ..parser.clauses import parse_create_table
+from ..parser.explain import AS_SQL, ExplainParts, parse_explain
+from ..parser.fingerprint import number_parameters
+from ..parser.lexer import significant
+from ..parser.locking import without_row_locks
+from ..parser.statement import Statement
+from ..storage import duck
+from ..types import Column, Parameters, Row
+
+if TYPE_CHECKING:
+    from ..executor.queries.replica_scan import Spread
+    from ..planner.costs import Costs
+    from ..planner.explain import Values
+    from ..planner.plan import Plan, TableRoute
+
+_TEXT = "VARCHAR"
+_CHANGES = frozenset(
+    {
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
+        StatementKind.COPY_FROM,
+    }
+)
+_WITHOUT_PLAN = frozenset(
+    {
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
+        *(StatementKind.COPY_TO, StatementKind.SETTING, StatementKind.CHECKPOINT, StatementKind.ATTACHMENT),
+    }
+)
+
+
+def explain(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """EXPLAIN: the plan as lines of text, or as one value in another format; with ANALYZE also what running it cost."""
+    sql = statement.text
+    parts = parse_explain(sql)
+    executed = prepared_statements.unfolded(context, sql, parts.body_start, parameters)
+    if executed is not None:
+        return context.run(*executed)
+    body = sql[parts.body_start :]
+    inner = Statement(body)
+    if inner.kind is StatementKind.EMPTY:
+        raise ProgrammingError("EXPLAIN requires a statement", sqlstate="42601", position=len(sql) + 1)
+    if parts.format == AS_SQL:
+        return _explain_as_sql(context, sql, parameters)
+    if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
+        query = with_rowids(context, without_row_locks(body))
+        return _explain_query(context, query, parameters, parts)
+    if inner.kind in _CHANGES:
+        with part_of_statement(parts.body_start):
+            return _explain_change(context, inner, parameters, parts)
+    if inner.kind in _WITHOUT_PLAN:
+        with part_of_statement(parts.body_start):
+            return _explain_other(context, inner, parameters, parts)
+    raise NotSupportedError(
+        f"EXPLAIN is not supported for {inner.kind.value.upper()}",
+        hint="EXPLAIN supports queries, DML, DDL, COPY and settings.",
+        position=parts.body_start + 1,
+    )
+
+
+def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
+    """DuckDB's own answer. It names shards, and shows what views and statistics say: not for everybody."""
+    if context.client.protocol != EMBEDDED and not context.gateway.access.may_everything(context.client):
+        raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
+    fill_system_tables(context.gateway, sql)
+    context.gateway.transactions.show()
+    return stream(context, context.connections.gateway, sql, parameters)
+
+
+def _explain_other(
+    context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
+) -> Result:
+    """A statement that has no plan of its own: what it is, and with ANALYZE how long it took."""
+    if statement.kind is StatementKind.CREATE_TABLE:
+        create = parse_create_table(statement.text)
+        if create.query is not None and not parts.analyze:
+            return _explain_query(
+                context, create.query, parameters, replace(parts, body_start=create.query_start)
+            )
+    else:
+        duck.parse(context.connections.gateway, statement.text)
+    verb = " ".join(filter(None, (significant(statement.text)[0].upper, statement.object_kind)))
+    values: Values = {"tier": "other", "statement": verb}
+    lines = [verb]
+    if parts.analyze:
+        start = time.perf_counter()
+        context.run(statement.text, parameters).close()
+        values["execution_ms"] = round((time.perf_counter() - start) * 1000, 3)
+        lines.append(f"  total: {values['execution_ms']:,.1f} ms")
+    return told(lines, values, parts)
+
+
+def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
+    from ..executor.queries.scan_report import add_scans, scan_values
+    from ..planner.explain import explain, values_of
+
+    start = time.perf_counter()
+    plan = plan_anew(context, body, parameters)
+    planning_ms = (time.perf_counter() - start) * 1000
+    check_binds(context, body, parts.body_start, parameters)
+    plan, spread, nodes = shared_plan(context, plan, body, parameters)
+    costs = None
+    if parts.analyze:
+        with part_of_statement(parts.body_start):
+            costs = _run_query(context, plan, body, parameters, planning_ms, spread)
+        learn_from_costs(
+            context, plan, costs, is_streamed=context.binding == "streamed" or spread is not None
+        )
+    node_of = context.gateway.node_of if spread is None else spread.node_of
+    values = values_of(plan, body, node_of, costs, nodes)
+    lines = explain(plan, body, node_of, costs, nodes)
+    if costs is not None:
+        add_scans(scan_values(context.gateway.catalog, plan, body, costs.scans), lines, values)
+    if plan.shard is not None:
+        _add_path(context, body, lines, values)
+    if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
+        from ..executor.queries import result_cache
+
+        values["result_cache"] = result_cache.told(context, cache, body, parameters)
+        lines.insert(2, f"  result cache: {values['result_cache']}")
+    return told(lines, values, parts)
+
+
+def _run_query(
+    context: Context,
+    plan: Plan,
+    body: str,
+    parameters: Parameters,
+    planning_ms: float,
+    spread: Spread | None,
+) -> Costs:
+    """Run a plan, throw its rows away, and return what it cost."""
+    from ..executor.queries.profile import costs_of, operators_in, run_profiled
+    from ..planner.tier import Tier
+
+    connection = context.connections.gateway
+    text, shard = body, None
+    if plan.tier is Tier.ROUTE and plan.shard is not None:
+        connection, shard = context.connections.shard(plan.shard), plan.shard
+    elif plan.tier is not Tier.LOCAL:
+        if context.binding == "streamed" or spread is not None:
+            return _run_streamed(context, plan, body, parameters, planning_ms, spread)
+        text = attached_sql(plan)
+    context.gateway.transactions.show()
+    start = time.perf_counter()
+    try:
+        with at_position(None):
+            profile = partial(run_profiled, connection, parameters=parameters)
+            result = run_narrowed(context, body, parameters, shard, profile) or profile(text)
+    except (ProgrammingError, DataError, IntegrityError):
+        # As when it is run without EXPLAIN: DuckDB judges the user's own text.
+        start = time.perf_counter()
+        result = run_profiled(context.connections.gateway, body, parameters)
+    return costs_of(plan, operators_in(result), planning_ms, (time.perf_counter() - start) * 1000)
+
+
+def _run_streamed(
+    context: Context,
+    plan: Plan,
+    body: str,
+    parameters: Parameters,
+    planning_ms: float,
+    spread: Spread | None,
+) -> Costs:
+    from ..executor.queries import streamed_binding
+    from ..executor.queries.scan_counts import counting_scans, scans_of
+    from ..monitoring.recorder import recording
+    from ..planner.costs import Costs
+
+    start = time.perf_counter()
+    with recording() as recorder, counting_scans() as runs, at_position(None):
+        context.execution.steps = recorder.steps
+        numbers, stays = shards_read(context, plan, body), context.collations.has
+        result = streamed_binding.start(context.connections, plan, parameters, stays, numbers, spread=spread)
+        count = discard_rows(result)
+    spent_ms = (time.perf_counter() - start) * 1000
+    return Costs(count, planning_ms, spent_ms, recorder.parts, scans=scans_of(runs))
+
+
+def discard_rows(result: Result) -> int:
+    """Read a result to its end, close it, and return the number of its rows."""
+    count = 0
+    with closing(result):
+        while batch := result.fetchmany(BATCH_ROWS):
+            count += len(batch)
+    return count
+
+
+def _explain_change(
+    context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
+) -> Result:
+    from ..executor.dml import dml
+    from ..executor.dml.changes import change
+    from ..monitoring.recorder import CHANGE, recording
+    from ..planner.costs import Costs
+    from ..planner.explain import explain_change, values_of_change
+    from .truncate import truncate
+
+    start = time.perf_counter()
+    routes = dml.routes_of_change(context.gateway, context.connections, statement, parameters)
+    planned = time.perf_counter()
+    costs, changed = None, {}
+    if parts.analyze:
+        with recording() as recorder:
+            context.execution.steps = recorder.steps
+            run = truncate if statement.kind is StatementKind.TRUNCATE else change
+            result = run(context, statement, parameters)
+        spent_ms = (time.perf_counter() - planned) * 1000
+        costs = Costs(max(result.rowcount, 0), (planned - start) * 1000, spent_ms)
+        changed = recorder.parts.get(CHANGE, {})
+    verb = statement.kind.value.upper()
+    groups = {
+        place: ", ".join(table.groups) if table.is_reference else group
+        for table in (route.table for route in reversed(routes))
+        for place, group in zip(table.placements, table.groups, strict=False)
+    }
+
+    def node_of(place: int) -> str:
+        return groups.get(place) or context.gateway.node_of(place)
+
+    values = values_of_change(verb, routes, node_of, costs, changed)
+    lines = explain_change(verb, routes, node_of, costs, changed)
+    if routes and not groups and verb in ("INSERT", "UPDATE", "DELETE"):
+        _add_path(context, statement.text, lines, values)
+    return told(lines, values, parts)
+
+
+def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
+    from ..executor.dml.point.execution import path_of
+
+    values["path"] = path_of(context, sql)
+    lines.append(f"  path: {values['path']}")
+
+
+def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
+    """A plan in the form that an EXPLAIN asks for."""
+    if parts.format == "text":
+        tree = None if values["tier"] == "other" else values
+        return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
+    if parts.format != "json":
+        from ..planner.drawing import drawn
+
+        return keyed_plan("analyzed_plan" if parts.analyze else "physical_plan", drawn(values, parts.format))
+    text = json.dumps(values, ensure_ascii=False, indent=2)
+    return Result([Column("plan", "JSON")], "EXPLAIN", rows=[(text,)])
+
+
+def keyed_plan(key: str, plan: str) -> Result:
+    """A plan in a format that only DuckDB has, with DuckDB's columns."""
+    return Result(
+        [Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[(key, plan)]
+    )
+
+
+def explain_route(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """EXPLAIN ROUTE: one row for each shard of each table that the statement can touch."""
+    executed = prepared_statements.unfolded(context, statement.text, statement.body_start, parameters)
+    if executed is not None:
+        return context.run(*executed)
+    body = statement.text[statement.body_start :]
+    inner = Statement(body)
+    if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
+        body = without_row_locks(body)
+        check_binds(context, body, statement.body_start, parameters)
+        routes = list(plan_anew(context, body, parameters).routes)
+    else:
+        from ..executor.dml import dml
+
+        with part_of_statement(statement.body_start):
+            routes = dml.routes_of_change(context.gateway, context.connections, inner, parameters)
+    node_of, rows = context.gateway.catalog.shard, list[Row]()
+    for route in routes:
+        table = route.table
+        if table.is_distributed:
+            rows += group_routes(
+                context.gateway, route, range(len(table.groups)) if table.is_reference else route.shards
+            )
+        else:
+            rows += [
+                (
+                    table.name,
+                    shard,
+                    table.strategy.describe_shard(shard),
+                    node_of(table.placements[shard]).node,
+                    route.reason,
+                )
+                for shard in route.shards
+            ]
+    return routes_result(rows)
+
+
+def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
+    """The rows of `routes_result` for these groups of a distributed table."""
+    from ..admin.system_tables.grouped import groups_of, holds, places_of  # Late: few databases have groups.
+
+    one, places = gateway.catalog.grouped[route.table.key], places_of(gateway)
+    groups = ((shard, groups_of(one)[shard]) for shard in shards)
+    return [
+        (one.table.name, shard, holds(one, group), places.get(group, group), route.reason)
+        for shard, group in groups
+    ]
+
+
+def routes_result(rows: Sequence[Row]) -> Result:
+    """The shards that a statement can touch: a table, the number of one, what it holds, where it is, and why."""
+    kinds = {"table": _TEXT, "shard": "INTEGER", "holds": _TEXT, "node": _TEXT, "reason": _TEXT}
+    columns = [Column(name, kind) for name, kind in kinds.items()]
+    return Result(columns, "EXPLAIN", rows=rows, rowcount=len(rows))
+
+
+def check_binds(context: Context, body: str, offset: int, parameters: Parameters) -> None:
+    """Let DuckDB say what is wrong with a query at this offset of the statement, if anything is."""
+    fill_system_tables(context.gateway, body)
+    with part_of_statement(offset), numbered_from(body):
+        check(context.connections.gateway, Composed(((number_parameters(body), 0),)), parameters)

@@ -1,0 +1,115 @@
+"""COPY FROM DATABASE: everything of this database into an attached one, or the other way round, or nothing."""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+from ...executor.context import Context
+from ...executor.uncommitted_ddl import all_committed
+from ...gateway.home import HOME
+from ...gateway.outline import NAME, Outlined, comments, outline, scratch, written_outline
+from ...gateway.results.result import Result
+from ...parser.lexer import Lexeme
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from .distributed_rows import one_moment, rows_of
+from .import_database import all_or_nothing, run_all, run_schema
+
+_COMMENTED = {
+    "TABLE": ("tables", "[schema_name, table_name]"),
+    "VIEW": ("views", "[schema_name, view_name]"),
+    "COLUMN": ("columns", "[schema_name, table_name, column_name]"),
+    "INDEX": ("indexes", "[schema_name, index_name]"),
+    "SEQUENCE": ("sequences", "[schema_name, sequence_name]"),
+    "TYPE": ("types", "[schema_name, type_name]"),
+    "MACRO": ("functions", "[schema_name, function_name]"),
+}
+"""By what COMMENT ON calls them: DuckDB's list of them, and the name in it."""
+
+
+def copy_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+    """COPY FROM DATABASE one TO other [(SCHEMA | DATA)]. Raises errors.Error."""
+    words = [lexeme.upper for lexeme in lexemes]
+    if len(lexemes) not in (6, 9) or words[4] != "TO":
+        duck.execute(context.connections.gateway, sql)
+        return Result((), "COPY")
+    source, target = lexemes[3].identifier, lexemes[5].identifier
+    parts = {"SCHEMA", "DATA"} if len(lexemes) == 6 else {words[7]}
+    if source.lower() == target.lower() or HOME not in (source.lower(), target.lower()):
+        duck.execute(context.connections.gateway, sql)
+    elif source.lower() == HOME:
+        _copy_out(context, target, parts)
+    else:
+        _copy_in(context, source, parts)
+    return Result((), "COPY")
+
+
+def _copy_out(context: Context, target: str, parts: set[str]) -> None:
+    with all_committed(context), outline(context.gateway) as made:
+        connection = made.connection
+        _, tables = _written(connection)
+        said = comments(context.gateway, connection)
+        context.connections.snapshots.begin_snapshot(connection)
+        try:
+            filled = tables if "DATA" in parts else []
+            with one_moment(context, connection, filled):
+                if "SCHEMA" in parts:
+                    duck.execute(
+                        connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)"
+                    )
+                    duck.execute(connection, f"USE {quote_identifier(target)}")
+                    for comment in said:
+                        duck.execute(connection, comment.sql)
+                for table in filled:
+                    with rows_of(context, connection, table) as source:
+                        duck.execute(connection, _insert(table, _name(table, target), source))
+        except BaseException:
+            duck.execute(connection, "ROLLBACK")
+            raise
+        duck.execute(connection, "COMMIT")
+
+
+def _copy_in(context: Context, source: str, parts: set[str]) -> None:
+    with scratch(context.gateway) as connection:
+        duck.execute(connection, f"COPY FROM DATABASE {quote_identifier(source)} TO {NAME} (SCHEMA)")
+        schema, tables = _written(connection)
+        said = _comments(connection, source)
+    with all_or_nothing(context) as made:
+        if "SCHEMA" in parts:
+            run_schema(context, schema, made)
+            run_all(context, said)
+        if "DATA" in parts:
+            inserts = [_insert(table, _name(table), _name(table, source)) for table in tables]
+            # Rows of tables that are taken away if it fails need no transaction.
+            run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
+
+
+def _written(connection: duck.Connection) -> tuple[str, list[Outlined]]:
+    with tempfile.TemporaryDirectory() as folder:
+        return written_outline(connection, Path(folder))
+
+
+def _comments(connection: duck.Connection, database: str) -> list[str]:
+    """The COMMENT ON statements of everything in an attached database that has a comment."""
+    listed = " UNION ALL ".join(
+        f"SELECT '{kind}{' TABLE' if is_table else ''}', {name}, comment FROM system.main.duckdb_{function}()"
+        f" WHERE database_name = $1 AND comment IS NOT NULL"
+        + (f" AND function_type = '{'table_macro' if is_table else 'macro'}'" if kind == "MACRO" else "")
+        for kind, (function, name) in _COMMENTED.items()
+        for is_table in ((False, True) if kind == "MACRO" else (False,))
+    )
+    return [
+        f"COMMENT ON {kind} {'.'.join(map(quote_identifier, name))} IS {quote_string(text)}"
+        for kind, name, text in duck.rows(connection, listed, [database])
+    ]
+
+
+def _name(table: Outlined, *database: str) -> str:
+    return ".".join(map(quote_identifier, (*database, *table.name)))
+
+
+def _insert(table: Outlined, target: str, source: str) -> str:
+    """The INSERT of all rows of one table into another that is like it."""
+    columns = ", ".join(quote_identifier(column.name) for column in table.columns)
+    return f"INSERT INTO {target} ({columns}) SELECT {columns} FROM {source}"

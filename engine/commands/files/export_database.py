@@ -1,0 +1,322 @@
+"""EXPORT DATABASE: a whole database as a directory; and which statement of its family is meant.
+
+A directory is what DuckDB's EXPORT writes, and any DuckDB can import it: `schema.sql`, `load.sql`, one file a table.
+How a table is sharded stands in `schema.sql` as a comment behind its columns, which only our IMPORT reads. So does what
+the format of the files loses: `exact.duckdb` has the tables with types that it has no way for.
+Promises: an export has all rows as of one moment. One that fails leaves the directory as it was.
+Leaves to others: IMPORT (`import_database.py`), COPY FROM DATABASE (`copy_database.py`).
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import tempfile
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from ...admin.system_tables.grouped import clause_of
+from ...errors import NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...executor.uncommitted_ddl import all_committed
+from ...gateway.home import HOME
+from ...gateway.outline import (
+    Outlined,
+    comments,
+    foreign_keys,
+    left_out,
+    loading,
+    outline,
+    scratch,
+    triggers,
+    written_outline,
+)
+from ...gateway.results.result import Result
+from ...gateway.shards.names import user_table
+from ...parser.classify import StatementKind
+from ...parser.declared_types import declared_types, redeclared
+from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.names import object_name
+from ...parser.sort_keys import sort_clause
+from ...parser.split import split_script
+from ...parser.statement import Statement
+from ...storage import duck
+from ...storage.directory import file_error
+from ...storage.file_types import loses, written
+from ...storage.text_files.small import read_script
+from ...transactions.transaction import Transaction
+from ...types import Parameters, quote_identifier, quote_string
+from ..ddl.definitions import changing_definitions
+from .copy_database import copy_database
+from .distributed_rows import one_moment, rows_of
+from .import_database import (
+    EXACT,
+    EXACT_MARK,
+    LOAD,
+    SCHEMA,
+    import_database,
+    key_comment,
+    trigger_comment,
+    type_comment,
+)
+
+_MARK = re.compile(r"\*(?=/)|/(?=\*)")
+"""The first half of what would begin or end a comment."""
+_LONG = re.compile(
+    r"(?!(?:DECIMAL|ENUM)[^\]]*$).*?(?:VARCHAR|BLOB|JSON|BIT|BIGNUM|GEOMETRY|VARIANT|[\[(])", re.DOTALL
+)
+"""Types whose texts may have more than `_SHORT_BYTES`."""
+_SHORT_BYTES = 64
+_LONGEST_ROW_BYTES = 2_000_000
+"""DuckDB reads no longer rows of CSV, unless it is told that there are some."""
+
+
+def transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """EXPORT DATABASE, IMPORT DATABASE, COPY FROM DATABASE. Raises errors.Error."""
+    sql = statement.text
+    if parameters is not None:
+        raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
+    lexemes = significant(sql)
+    transaction = context.connections.transactions.explicit
+    if transaction is not None and lexemes[0].upper == "EXPORT":
+        return _export_own(context, transaction, statement, lexemes)
+    if transaction is not None and lexemes[0].upper != "IMPORT":
+        raise NotSupportedError(
+            f"{lexemes[0].upper} cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    match lexemes[0].upper:
+        case "EXPORT":
+            return _export(context, sql, lexemes)
+        case "IMPORT":
+            return import_database(context, sql, lexemes)
+        case _:
+            return copy_database(context, sql, lexemes)
+
+
+def pragma(context: Context, lexemes: list[Lexeme]) -> Result | None:
+    """PRAGMA import_database and copy_database, which are IMPORT and COPY FROM DATABASE; None for another PRAGMA."""
+    name = lexemes[1].identifier.lower() if len(lexemes) > 1 else ""
+    arguments = [lexeme for lexeme in lexemes[3:-1] if lexeme.text != ","]
+    if name == "import_database" and len(arguments) == 1:
+        text = f"IMPORT DATABASE {arguments[0].text}"
+    elif name == "copy_database" and len(arguments) == 2:
+        text = f"COPY FROM DATABASE {arguments[0].text} TO {arguments[1].text}"
+    else:
+        return None
+    result = transfer(context, Statement(text), None)
+    result.tag = "PRAGMA"
+    return result
+
+
+def _export_own(
+    context: Context, transaction: Transaction, statement: Statement, lexemes: list[Lexeme]
+) -> Result:
+    """EXPORT DATABASE of what a transaction sees. It reads by other connections, as a change of definitions does."""
+    if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
+        raise NotSupportedError(
+            "EXPORT can run inside a transaction block only at READ COMMITTED and on the primary",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    if names := ", ".join(user_table(one.table) for one in context.gateway.catalog.grouped.values()):
+        context.run(f"LOCK TABLE {names} IN SHARE MODE").close()  # Each is read by a statement of its own.
+    if transaction.has_written or transaction.defines:
+        with changing_definitions(context, statement):
+            pass  # Now other connections see its rows.
+    return _export(context, statement.text, lexemes)
+
+
+def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+    """EXPORT DATABASE [name TO] 'directory' [(options)]."""
+    named = lexemes[2].identifier if len(lexemes) > 3 and lexemes[3].upper == "TO" else HOME
+    at = 4 if len(lexemes) > 3 and lexemes[3].upper == "TO" else 2
+    if named.lower() != HOME or at >= len(lexemes) or lexemes[at].kind is not Kind.STRING:
+        duck.execute(context.connections.gateway, sql)
+        return Result((), "EXPORT")
+    directory = Path(lexemes[at].text[1:-1].replace("''", "'"))
+    options = lexemes[at + 1 :]
+    with (
+        all_committed(context),
+        outline(context.gateway) as made,
+        _coming_into(directory) as folder,
+    ):
+        reading, suffix = _reading(context, folder, sql[lexemes[at].end :])
+        schema, tables = written_outline(made.connection, folder)
+        said = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
+        missing = "".join(f"{left_out(view)}\n" for view in made.missing)
+        loads = _write_rows(context, made.connection, folder, tables, suffix, _options(options, sql))
+        (folder / LOAD).write_text(
+            "".join(
+                f"COPY {table.sql} FROM {quote_string(f'{directory}/{table.stem}{suffix}')}"
+                f" {_for_rows(reading, size)}{mark};\n"
+                for table, size, mark in loads
+            )
+        )
+        keys = "".join(key_comment(key.sql) for key in foreign_keys(context.gateway))
+        fired = "".join(trigger_comment(trigger.sql) for trigger in triggers(context.gateway))
+        (folder / SCHEMA).write_text(_with_clauses(context, schema) + said + missing + keys + fired)
+    return Result((), "EXPORT")
+
+
+@contextmanager
+def _coming_into(directory: Path) -> Iterator[Path]:
+    """A directory for files that come into `directory` when the block has ended well. If not, that stays as it was.
+
+    `schema.sql` comes last, without which nothing is an export. Raises OperationalError.
+    """
+    made = False
+    try:
+        if not directory.is_dir():
+            directory.mkdir()
+            made = True
+        folder = Path(tempfile.mkdtemp(prefix=".export-", dir=directory))
+        try:
+            yield folder
+            (directory / SCHEMA).unlink(missing_ok=True)
+            for file in sorted(folder.iterdir(), key=lambda file: file.name == SCHEMA):
+                there = directory / file.name
+                if there.is_dir():  # Some options make a directory of a table.
+                    shutil.rmtree(there)
+                file.replace(there)
+        finally:
+            shutil.rmtree(folder, ignore_errors=True)
+    except BaseException as error:
+        if made:
+            with suppress(OSError):
+                directory.rmdir()
+        if isinstance(error, OSError):
+            raise file_error(error, f'cannot export to "{directory}"') from None
+        raise
+
+
+def _reading(context: Context, folder: Path, options: str) -> tuple[str, str]:
+    """The options with which DuckDB loads what it exports with these `options`, and how its files' names end."""
+    place = folder / "sample"
+    with scratch(context.gateway, "duckraft_sample") as connection:
+        duck.execute(connection, "CREATE TABLE duckraft_sample.t (x INTEGER)")
+        duck.execute(connection, f"EXPORT DATABASE duckraft_sample TO {quote_string(str(place))}{options}")
+    (load,) = split_script(read_script(place / LOAD)).all_statements()
+    shutil.rmtree(place)
+    parts = loading(load.text)
+    return load.text[parts.file_start + len(parts.file) :].strip(), Path(parts.file[1:-1]).name[1:]
+
+
+def _for_rows(reading: str, longest_bytes: int) -> str:
+    """The options of a COPY … FROM for rows of CSV up to this size; 0 for other formats."""
+    if longest_bytes <= _LONGEST_ROW_BYTES:
+        return reading
+    return f"{reading.removesuffix(')')}, max_line_size {longest_bytes})"
+
+
+def _options(lexemes: list[Lexeme], sql: str) -> tuple[str, str]:
+    """The format that the options of an EXPORT name, and the options as those of COPY … TO.
+
+    CSV has a header unless something else is said.
+    """
+    words = [lexeme.upper or lexeme.text.upper() for lexeme in lexemes]
+    given = sql[lexemes[1].start : lexemes[-1].start] if len(lexemes) > 2 else "FORMAT csv"
+    if "FORMAT" not in words and len(lexemes) > 2:
+        given = f"FORMAT csv, {given}"
+    file_format = words[words.index("FORMAT") + 1].strip("'") if "FORMAT" in words else "CSV"
+    return (
+        file_format,
+        f"({given}{', HEADER true' if file_format == 'CSV' and 'HEADER' not in words else ''})",
+    )
+
+
+def _write_rows(
+    context: Context,
+    connection: duck.Connection,
+    folder: Path,
+    tables: list[Outlined],
+    suffix: str,
+    options: tuple[str, str],
+) -> list[tuple[Outlined, int, str]]:
+    """Write the files of the tables.
+
+    Returns for each the size of its longest row of CSV, at most, and what stands behind the statement that loads it.
+    """
+    file_format, writing = options
+    inexact = {
+        table.sql for table in tables if any(loses(column.type, file_format) for column in table.columns)
+    }
+    exact = f"export_{uuid.uuid4().hex}"
+    if inexact:
+        duck.execute(connection, f"ATTACH {quote_string(str(folder / EXACT))} AS {exact}")
+
+    def write(table: Outlined) -> None:
+        columns = ", ".join(written(column, file_format) for column in table.columns)
+        file = quote_string(f"{folder}/{table.stem}{suffix}")
+        with rows_of(context, connection, table) as source:
+            duck.execute(connection, f"COPY (SELECT {columns} FROM {source}) TO {file} {writing}")
+        sizes[table.sql] = _longest_row_bytes(context, connection, table) if file_format == "CSV" else 0
+        if table.sql in inexact:
+            schema, name = map(quote_identifier, table.name)
+            names = ", ".join(quote_identifier(column.name) for column in table.columns)
+            duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {exact}.{schema}")
+            with rows_of(context, connection, table) as source:
+                duck.execute(
+                    connection, f"CREATE TABLE {exact}.{schema}.{name} AS SELECT {names} FROM {source}"
+                )
+
+    sizes: dict[str, int] = {}
+    context.connections.transactions.check_layout()
+    context.connections.snapshots.begin_snapshot(connection)
+    try:
+        with one_moment(context, connection, tables):
+            for table in tables:
+                write(table)
+        duck.execute(connection, "COMMIT")
+    except BaseException:
+        duck.clean_up(connection, "ROLLBACK")
+        raise
+    finally:
+        if inexact:
+            duck.clean_up(connection, f"DETACH {exact}")
+    return [(table, sizes[table.sql], f" {EXACT_MARK}" if table.sql in inexact else "") for table in tables]
+
+
+def _longest_row_bytes(context: Context, connection: duck.Connection, table: Outlined) -> int:
+    """How long a row of CSV is at most: each character of a text may be a quote, which is doubled."""
+    sizes = " + ".join(
+        f"coalesce(2 * system.main.strlen(CAST({quote_identifier(column.name)} AS VARCHAR)), 0) + 3"
+        for column in table.columns
+        if _LONG.match(column.type)
+    )
+    if not sizes:
+        return 0
+    with rows_of(context, connection, table) as source:
+        ((found,),) = duck.rows(connection, f"SELECT max({sizes}) FROM {source}")
+    return (found or 0) + _SHORT_BYTES * len(table.columns)
+
+
+def _with_clauses(context: Context, schema: str) -> str:
+    """`schema.sql` with the sharding of each table as a comment behind its columns, and their declared types before
+    DuckDB's."""
+    lines: list[str] = []
+    for statement in split_script(schema).all_statements():
+        text = statement.text
+        if Statement(text).kind is StatementKind.CREATE_TABLE:
+            name = object_name(text, "TABLE")
+            grouped = context.gateway.find_grouped(name)
+            table = context.gateway.find_table(name) if grouped is None else grouped.table
+            if table is not None:
+                text = redeclared(text, declared_types(table.columns), type_comment)
+            lexemes = significant(text)
+            opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
+            closing = matching_parenthesis(lexemes, opening) if opening is not None else None
+            if table is not None and closing is not None:
+                end = lexemes[closing].end
+                # A key may hold what begins or ends a comment, as 'image/*' does.
+                said = table.strategy.clause() if grouped is None else clause_of(grouped)
+                clause = _MARK.sub(r"\g<0>' || '", said)
+                # A name that would end the comment cannot be written, and costs only the order.
+                order = sort_clause(table.sort_key)
+                order = f" /* duckraft order: {order}*/" if order and not _MARK.search(order) else ""
+                text = f"{text[:end]} /* duckraft: {clause} */{order}{text[end:]}"
+        lines.append(f"{text};\n")
+    return "".join(lines)

@@ -1,0 +1,126 @@
+"""Tells what is guessed about the CSV files that a statement reads.
+
+Promises: what cannot be looked at twice, such as a pipe or a file of another machine, is not looked at.
+Leaves to others: what is a guess (`storage/text_files`), reading the files for the statement itself.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+
+from ...errors import Error
+from ...executor.context import Context
+from ...executor.dml.copy_from import copied_file
+from ...gateway.gateway import Gateway
+from ...gateway.results.result import columns_of
+from ...parser.classify import StatementKind
+from ...parser.files import file_sources
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_insert
+from ...parser.parameters import parameters_in
+from ...parser.statement import Statement
+from ...storage import duck
+from ...storage.text_files.doubts import Reading, notices
+from ...storage.text_files.sample import files_meant, take_sample
+from ...types import Column, Parameters, Row
+
+_DELIMITERS = ("delim", "delimiter", "sep", "separator")
+_ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
+
+
+def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
+    """Let the session's user know what is guessed about the files that a statement is going to read."""
+    try:
+        found = list(_readings(context, statement.in_words(number_parameters(statement.text)), parameters))
+    except Error:
+        return  # The statement will say it.
+    for name, reading in found:
+        files = files_meant(name, "json" if reading.is_json else "csv")
+        sample = take_sample(files[0]) if files else None
+        if sample is not None:
+            context.notices.extend(notices(sample, reading))
+
+
+def _readings(
+    context: Context, statement: Statement, parameters: Parameters
+) -> Iterator[tuple[str, Reading]]:
+    """The files that a statement reads, and how."""
+    gateway, text = context.gateway, statement.text
+    if statement.kind is StatementKind.COPY_FROM:
+        copied = copied_file(gateway, context.connections.gateway, text, parameters)
+        if copied is not None and copied.kind == "json":
+            yield (
+                text_of(copied.file, parameters),
+                Reading(
+                    partial(_read, gateway, copied.query, parameters), frozenset(copied.options), is_json=True
+                ),
+            )
+        elif copied is not None and copied.kind == "csv":
+            read = partial(_read, gateway, copied.query, parameters)
+            yield (
+                text_of(copied.file, parameters),
+                _reading(read, copied.options, copied.columns, has_types=True),
+            )
+        return
+    filled = _filled(gateway, text) if statement.kind is StatementKind.INSERT else ()
+    for source in file_sources(text):
+        read = partial(_read, gateway, f"FROM {source.sql}", parameters)
+        if source.kind == "json":
+            yield (
+                text_of(source.files[0].text, parameters),
+                Reading(read, frozenset(source.options), is_json=True),
+            )
+        else:
+            options = {name: option.value for name, option in source.options.items()}
+            yield text_of(source.files[0].text, parameters), _reading(read, options, filled, has_types=False)
+
+
+def _reading(
+    read: partial[tuple[Sequence[Column], Sequence[Row]]],
+    options: Mapping[str, str],
+    filled: Sequence[Column],
+    *,
+    has_types: bool,
+) -> Reading:
+    return Reading(read, frozenset(options), delimiter_of(options), filled, has_types)
+
+
+def delimiter_of(options: Mapping[str, str]) -> str | None:
+    """Return the delimiter that the options give, if it is one character."""
+    given = next((options[name] for name in _DELIMITERS if name in options), "")
+    return "\t" if given.lstrip("eE") == r"'\t'" else given[1:-1] if len(given) == 3 else None
+
+
+def _read(
+    gateway: Gateway, query: str, parameters: Parameters, count: int
+) -> tuple[Sequence[Column], Sequence[Row]]:
+    with gateway.asking() as connection:
+        duck.execute(connection, f"SELECT * FROM ({query}\n) LIMIT {count}", parameters_in(query, parameters))
+        return columns_of(connection), duck.guarded(connection.fetchall)
+
+
+def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
+    """The columns that an INSERT fills with those of a file, one after the other; none if it does not do just that."""
+    parts = parse_insert(text)
+    table = None if parts is None else gateway.find_listed(parts.name)
+    if parts is None or table is None or parts.by_name:
+        return ()
+    start = _ALL_OF_IT.match(parts.query)
+    sources = list(file_sources(parts.query))
+    if start is None or len(sources) != 1 or parts.query[start.end() :].strip() != sources[0].sql:
+        return ()
+    if parts.columns is None:
+        return table.columns
+    by_name = {column.name.lower(): column for column in table.columns}
+    return [by_name[name.lower()] for name in parts.columns if name.lower() in by_name]
+
+
+def text_of(literal: str, parameters: Parameters) -> str:
+    """The name that a literal, a quoted identifier or a parameter has for a file."""
+    given = parameters_in(literal, parameters)
+    if isinstance(given, Mapping):
+        return str(next(iter(given.values()), ""))
+    quote = literal[:1]
+    return literal[1:-1].replace(quote * 2, quote)

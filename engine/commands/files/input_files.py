@@ -1,0 +1,324 @@
+"""CSV and JSON files that a statement reads, as people save them.
+
+Promises: a byte order mark, a closing Ctrl-Z and another encoding, if it is named, make no difference: a copy takes the
+file's place, which is gone when the next one is made, or with the session. Without a name another encoding is refused.
+What is guessed is told. COPY … FROM skips blank lines, and goes by the names of a header where it is asked to.
+Leaves to others: what is odd about a file (`storage/text_files`), where files are named (`parser/files.py`).
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from ...errors import DataError, Error, OperationalError, ProgrammingError
+from ...executor.context import Context
+from ...executor.dml.copy_from import filled_columns, format_of, names_in_file
+from ...executor.dml.rejected_lines import is_on
+from ...parser.classify import StatementKind
+from ...parser.files import FileSource, file_sources
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import CopyParts, parse_copy
+from ...parser.lexer import Kind, significant
+from ...parser.statement import Statement
+from ...storage.directory import file_error
+from ...storage.text_files import blank_lines, refusals
+from ...storage.text_files.cleaning import check_is_text, mixes_line_ends, needs_copy, write_copy
+from ...storage.text_files.encoding import OTHER, UTF_8, codec_of, looks_like, refusal
+from ...storage.text_files.grid import take_grid
+from ...storage.text_files.sample import Sample, files_meant, local_name, take_sample
+from ...types import Parameters, quote_identifier, quote_string
+from .file_notices import add_notices, delimiter_of, text_of
+
+_WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)
+
+
+@contextmanager
+def reading_files(
+    context: Context, statement: Statement, parameters: Parameters
+) -> Iterator[tuple[Statement, Parameters]]:
+    """The statement as it is to be run in the block, with its parameters. Raises errors.Error."""
+    is_copy = statement.kind is StatementKind.COPY_FROM
+    files = _Files(context)
+    text, parameters = (files.copy if is_copy else files.query)(statement.text, parameters)
+    readable = statement.in_words(text)
+    add_notices(context, readable, parameters)
+    try:
+        yield readable, parameters
+    except Error as error:
+        raise files.explained(error, is_copy=is_copy) from None
+    finally:
+        if statement.kind is not StatementKind.QUERY:
+            drop_copies(context)
+
+
+def with_readable_files(context: Context, query: str) -> str:
+    """A query with copies for the files that DuckDB would misread, to ask what it gives. Raises errors.Error."""
+    return _Files(context).query(query, None)[0]
+
+
+def drop_copies(context: Context) -> None:
+    """Remove the copies of files that a session has made. What still reads one goes on."""
+    while context.file_copies:
+        shutil.rmtree(context.file_copies.pop(), ignore_errors=True)
+
+
+class _Files:
+    """Those of one statement."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._read: list[str] = []
+        self._files: list[Path] = []
+        self._renamed: list[tuple[str, str]] = []
+        """How the paths of copies begin, and how those of their files do."""
+        self._paths: dict[str, str] = {}
+        """The names of the files, by the paths from which DuckDB reads them."""
+        self._load: refusals.Load | None = None
+        drop_copies(context)
+
+    def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
+        """A statement that names files in its FROM."""
+        text = number_parameters(sql)
+        edits: list[tuple[int, int, str]] = []
+        for source in file_sources(text):
+            option = source.options.get("encoding")
+            options = {name: given.value for name, given in source.options.items()}
+            names = [text_of(file.text, parameters) for file in source.files]
+            copies = self._readable(
+                names, {blank_lines.OPTION: "false", **options}, is_json=source.kind == "json"
+            )
+            if blank_lines.OPTION in options and source.kind == "csv":
+                edits.append(
+                    (source.options[blank_lines.OPTION].start, source.options[blank_lines.OPTION].end, "")
+                )
+            if copies is not None:
+                edits += [
+                    (file.start, file.end, quote_string(copy))
+                    for file, copy in zip(source.files, copies, strict=True)
+                ]
+                edits += self._with_names(source)
+                if option is not None:
+                    edits.append((option.start, option.end, ""))
+            elif option is not None and source.kind == "csv":
+                edits.append((option.start, option.end, f", encoding = {_as_duckdb_has_it(option.value)}"))
+        if not edits:
+            return sql, parameters
+        for start, end, written in sorted(edits, reverse=True):
+            text = text[:start] + written + text[end:]
+        return text, _used(text, parameters)
+
+    def copy(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
+        """A COPY … FROM."""
+        text = number_parameters(sql)
+        parts = parse_copy(text)
+        if parts is None:
+            return sql, parameters
+        options = dict(parts.options)
+        by_name = options.get("by", "").upper() == "NAME"
+        if by_name:
+            del options["by"]
+        matches = options.get("header", "").strip("'").lower() == "match"
+        if matches:
+            options["header"] = "true"
+        file = quote_string(text_of(parts.file, parameters))
+        kind = format_of(file, options)
+        copy = None
+        if kind != "parquet":
+            copy = self._readable([text_of(file, None)], options, is_json=kind == "json")
+        options.pop(blank_lines.OPTION, None)
+        if copy is not None:
+            file = quote_string(copy[0])
+            options.pop("encoding", None)
+        elif "encoding" in options and kind == "csv":
+            options["encoding"] = _as_duckdb_has_it(options["encoding"])
+        columns = parts.columns
+        if (by_name or matches) and kind != "json":
+            columns = self._columns(parts, file, options, by_name=by_name)
+        if kind == "csv":
+            with suppress(Error):  # The statement reports it.
+                filled = filled_columns(
+                    self._context.gateway, self._context.connections.gateway, replace(parts, columns=columns)
+                )
+                self._load = refusals.Load(filled, delimiter_of(options), options)
+        if options == dict(parts.options) and copy is None:
+            return sql, parameters
+        listed = "" if columns is None else f" ({', '.join(map(quote_identifier, columns))})"
+        given = ", ".join(f"{name} {value}" for name, value in options.items())
+        text = f"{text[: parts.name_end]}{listed} FROM {file}{f' ({given})' if given else ''}"
+        return text, _used(text, parameters)
+
+    def _with_names(self, source: FileSource) -> list[tuple[int, int, str]]:
+        """Edits of a source whose files were copied: a column with their names has those that the user knows."""
+        option = source.options.get("filename")
+        if option is None or option.value.lower() == "false":
+            return []
+        is_name = option.value.startswith("'") and option.value.lower() != "'true'"
+        column = quote_identifier(text_of(option.value, None) if is_name else "filename")
+        known = column
+        for copy, name in self._renamed:
+            known = f"replace({known}, {quote_string(copy)}, {quote_string(name)})"
+        end = source.start + len(source.sql)
+        return [
+            (source.start, source.start, f"(SELECT * REPLACE ({known} AS {column}) FROM "),
+            (end, end, ")"),
+        ]
+
+    def explained(self, error: Error, *, is_copy: bool) -> Error:
+        """The same error, about the file that the user knows."""
+        if self._load is not None and not _WRONG_ENCODING.search(error.message):
+            error = refusals.explained(error, self._paths, self._load)
+        for copy, name in self._renamed:
+            error.message = error.message.replace(copy, name)
+        if _WRONG_ENCODING.search(error.message):
+            for path in self._files:
+                sample = take_sample(path)
+                found = UTF_8 if sample is None else looks_like(sample.head)
+                if found == UTF_8 and len(self._files) == 1:
+                    found = OTHER  # As its later lines are.
+                if found != UTF_8:
+                    hint = "Specify the encoding, for example encoding = 'windows-1252', or save the file as UTF-8."
+                    return refusal(path.name, found, hint)
+        is_about_file = error.sqlstate == "58030" or (is_copy and error.sqlstate == "22023")
+        if len(self._read) == 1 and is_about_file and self._read[0] not in error.message:
+            error.message = f"{self._read[0]}: {error.message}"
+        return error
+
+    def _columns(
+        self, parts: CopyParts, file: str, options: Mapping[str, str], *, by_name: bool
+    ) -> tuple[str, ...] | None:
+        """The columns that the fields of a file fill: those of its header. Raises errors.Error."""
+        connection = self._context.connections.gateway
+        names = names_in_file(connection, file, options)
+        if by_name:
+            if parts.columns is not None:
+                raise ProgrammingError(
+                    "cannot specify both a column list and BY NAME in COPY",
+                    sqlstate="42601",
+                )
+            return tuple(names)
+        expected = [column.name for column in filled_columns(self._context.gateway, connection, parts)]
+        for at, (found, name) in enumerate(zip(names, expected, strict=False), start=1):
+            if found != name:
+                raise DataError(
+                    f'column name mismatch in header line field {at}: got "{found}", expected "{name}"',
+                    sqlstate="22P04",
+                    hint="Use BY NAME instead of HEADER MATCH to load the columns named in the header.",
+                )
+        if len(names) != len(expected):
+            raise DataError(
+                f"wrong number of fields in header line: got {len(names)}, expected {len(expected)}",
+                sqlstate="22P04",
+            )
+        return parts.columns
+
+    def _readable(
+        self, names: Sequence[str], options: Mapping[str, str], *, is_json: bool
+    ) -> list[str] | None:
+        """What DuckDB reads in the place of these files and patterns; None if they will do. Raises errors.Error."""
+        codec = codec_of(options["encoding"].strip("'")) if "encoding" in options else None
+        skips = "skip" in options
+        flawed: dict[Path, bool | None] = {}
+        for name in names:
+            files = files_meant(name, "json" if is_json else "csv")
+            if not files and Path(local_name(name)).is_dir():
+                raise OperationalError(
+                    f"{name} is a directory",
+                    sqlstate="58030",
+                    hint=f"Specify the files in it, for example '{name.rstrip('/')}/*.csv'.",
+                )
+            flawed.update((file, _is_flawed(file, codec, options, is_json=is_json)) for file in files)
+        self._read += names
+        self._files += flawed
+        self._paths = {str(file): str(file) for file in flawed}
+        if None in flawed.values() or not any(flawed.values()):
+            return None
+        root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
+        self._context.file_copies.append(root)
+        # A path below may tell a partition, and a pattern means the same files there.
+        self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
+        self._paths = {_place(root, str(file)): str(file) for file in flawed}
+        for file, is_flawed in flawed.items():
+            copy = Path(_place(root, str(file)))
+            try:
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                if is_flawed or codec not in (None, UTF_8):
+                    sample = take_sample(file)
+                    has_one_line_end = sample is None or not _mixes_line_ends(sample, codec, is_json=is_json)
+                    write_copy(file, copy, codec, has_one_line_end=has_one_line_end, skips=skips)
+                    blanks = None if is_json else _blank_lines(take_sample(copy), options)
+                    if blanks is not None and (notice := blanks.remove(copy, file.name)) is not None:
+                        self._context.notices.append(notice)
+                else:
+                    copy.symlink_to(file.absolute())
+            except OSError as error:
+                raise file_error(error, f"could not create a UTF-8 copy of {file.name}") from None
+        return [_place(root, local_name(name)) for name in names]
+
+
+def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool) -> bool | None:
+    """Whether DuckDB would misread a file; None if no copy can be made of it. Raises DataError."""
+    sample = take_sample(path)
+    if sample is None:
+        return None
+    check_is_text(sample)
+    if sample.is_compressed:
+        return False if codec in (None, UTF_8) else None
+    if needs_copy(sample, codec, is_json=is_json, skips="skip" in options):
+        return True
+    if _mixes_line_ends(sample, codec, is_json=is_json):
+        return True
+    blanks = None if is_json else _blank_lines(sample, options)
+    try:
+        return blanks is not None and blanks.are_in(path)
+    except OSError as error:
+        raise file_error(error, f"could not read {path.name}") from None
+
+
+def _blank_lines(sample: Sample | None, options: Mapping[str, str]) -> blank_lines.BlankLines | None:
+    """Return how to recognize the blank lines of a CSV file; None if all its lines are rows. Raises errors.Error."""
+    given = options.get(blank_lines.OPTION)
+    is_everywhere = given is not None and is_on(blank_lines.OPTION, given)
+    if sample is None or (given is not None and not is_everywhere):
+        return None
+    grid = take_grid(sample, delimiter_of(options))
+    if grid is None or grid.width == 1:  # With one column, a blank line is a value.
+        return None
+    quote = options.get("quote", "")[1:2] or '"'
+    return blank_lines.BlankLines(grid.delimiter.encode(), quote.encode(), is_everywhere)
+
+
+def _mixes_line_ends(sample: Sample, codec: str | None, *, is_json: bool) -> bool:
+    return not is_json and codec in (None, UTF_8) and mixes_line_ends(sample)
+
+
+def _place(root: Path, name: str) -> str:
+    """Where the copy of a file is, or those of a pattern."""
+    if ".." in Path(name).parts:
+        name = os.path.abspath(name)  # noqa: PTH100  (it keeps symbolic links, as a pattern does)
+    return f"{root}/top{name}" if name.startswith("/") else f"{root}/here/{name}"
+
+
+def _as_duckdb_has_it(encoding: str) -> str:
+    """An encoding in quotes, by the name that DuckDB has for it if it can read it itself."""
+    names = {UTF_8: "'utf-8'", "iso8859-1": "'latin-1'", "utf-16": "'utf-16'"}
+    return names.get(codec_of(encoding.strip("'")), encoding)
+
+
+def _used(text: str, parameters: Parameters) -> Parameters:
+    """The parameters that are left in a numbered text, by name."""
+    if parameters is None:
+        return None
+    named = (
+        parameters
+        if isinstance(parameters, Mapping)
+        else {str(number): value for number, value in enumerate(parameters, start=1)}
+    )
+    left = {lexeme.text[1:] for lexeme in significant(text) if lexeme.kind is Kind.PARAMETER}
+    return {name: value for name, value in named.items() if name in left} or None

@@ -1,0 +1,98 @@
+"""COPY … TO a Parquet file, of which COPY … FROM reads the same values.
+
+DuckDB writes a HUGEINT as a DOUBLE, an INTERVAL without its microseconds and a time without its offset. Columns in
+which that changes no value are written so. Where one would be changed the column comes as texts, and a notice says so.
+Leaves to others: all other formats and statements (`utility.py`), which types those are (`storage/file_types.py`).
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import Callable, Sequence
+from itertools import pairwise
+
+from ...errors import Error, Notice
+from ...executor.context import Context
+from ...gateway.results.result import Result, columns_of
+from ...parser.copy_to import parse_copy_to
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.parameters import parameters_in
+from ...storage import duck
+from ...storage.file_types import with_texts
+from ...types import Column, Parameters, quote_identifier, quote_string
+
+_CHANGED = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"
+_INTEGERS = re.compile(r"\bU?HUGEINT(?=[\[,)]|$)")
+_NOT_KEPT = r"-\d|\.\d{3}\d*[1-9]|[+-](?:0[1-9]|1\d|00:)"
+"""In the text of an INTERVAL or a time: a negative part, microseconds, or an offset."""
+
+
+def copy_exactly(
+    context: Context, sql: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
+) -> Result:
+    """Run a COPY … TO. run: runs its text, or another one in its place. Raises errors.Error."""
+    found = parse_copy_to(sql)
+    if found is None or not _is_parquet(significant(found.rest)[1:]):
+        return run(sql, parameters)
+    source, is_table, rest = found.query, found.is_table, found.rest
+    connection = context.connections.gateway
+    used = parameters_in(source, parameters)
+    try:
+        columns = columns_of(duck.relation(connection, source, used))
+    except Error:
+        return run(sql, parameters)  # It says where the mistake is.
+    checks = {column: check for column in columns if (check := _check(column))}
+    if not checks or len({column.name.lower() for column in columns}) < len(columns):
+        return run(sql, parameters)
+    rows = f"({source})"
+    if not is_table:  # What takes long to find out is not asked twice.
+        rows = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
+        duck.execute(connection, f"CREATE TABLE {rows} AS {source}", used)
+    try:
+        kept = ", ".join(f"bool_and({check})" for check in checks.values())
+        answers = duck.rows(connection, f"SELECT {kept} FROM {rows} AS copied", used if is_table else None)[0]
+        texts = {column for column, is_kept in zip(checks, answers, strict=True) if is_kept is False}
+        if not texts and is_table:
+            return run(sql, parameters)
+        items = ", ".join(_item(column, column in texts) for column in columns)
+        text = f"COPY (SELECT {items} FROM {rows} AS copied) {rest}"
+        result = run(text, parameters_in(text, parameters))
+    finally:
+        if not is_table:
+            duck.drop_table(connection, rows)
+    context.notices.extend(_notice(column.name) for column in columns if column in texts)
+    return result
+
+
+def _is_parquet(lexemes: Sequence[Lexeme]) -> bool:
+    for word, value in pairwise(lexemes):
+        if word.upper == "FORMAT":
+            return value.text.strip("'").upper() == "PARQUET"
+    return lexemes[0].kind is Kind.STRING and lexemes[0].text[:-1].lower().endswith(".parquet")
+
+
+def _check(column: Column) -> str:
+    """SQL of whether Parquet keeps a value of a column; empty if it keeps all."""
+    name, kind = quote_identifier(column.name), column.type
+    checks = []
+    doubles = _INTEGERS.sub("DOUBLE", kind)
+    if doubles != kind:
+        checks.append(f"TRY_CAST(CAST({name} AS {doubles}) AS {kind}) IS NOT DISTINCT FROM {name}")
+    if with_texts(kind, "INTERVAL|TIME WITH TIME ZONE") != kind:
+        checks.append(f"NOT regexp_matches(CAST({name} AS VARCHAR), {quote_string(_NOT_KEPT)})")
+    return " AND ".join(checks)
+
+
+def _item(column: Column, as_text: bool) -> str:
+    name = quote_identifier(column.name)
+    return f"CAST({name} AS {with_texts(column.type, _CHANGED)}) AS {name}" if as_text else name
+
+
+def _notice(name: str) -> Notice:
+    return Notice(
+        f'column "{name}" is written as text',
+        sqlstate="01000",
+        detail="Parquet cannot represent one of its values exactly.",
+        hint="COPY … FROM reads the values back; other readers need a cast.",
+    )

@@ -1,0 +1,268 @@
+"""FOR UPDATE and FOR SHARE in a subquery or a WITH clause, as job queues use them.
+
+    UPDATE jobs SET … WHERE id = (SELECT id FROM jobs … LIMIT 1 FOR UPDATE SKIP LOCKED)
+
+The subquery runs first, as a statement of its own in the same transaction, and its rows take its place as constants.
+Promises: where a WHERE clause compares a column with these rows, it gets their values as a plain condition. So a write
+locks only those keys, and workers neither wait for each other nor deadlock.
+Leaves to others: privileges, routing and locks, which each of the statements gets like any other.
+"""
+
+from __future__ import annotations
+
+import datetime
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+
+from ..errors import NotSupportedError
+from ..executor.context import Context
+from ..gateway.composed import at_position
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS
+from ..lazy import dataclass
+from ..parser.classify import StatementKind
+from ..parser.fingerprint import number_parameters
+from ..parser.lexer import Kind
+from ..parser.locking import locking_subquery
+from ..parser.names import name_at
+from ..parser.parameters import check_parameters, parameters_in
+from ..parser.reader import Reader
+from ..parser.statement import Statement
+from ..parser.writable_ctes import CHANGES, with_common
+from ..sharding.values import sql_literal
+from ..types import Column, Parameters, Row, quote_identifier
+from .transactions import own_transaction
+
+_KINDS = frozenset(
+    {
+        StatementKind.ROW_LOCKS,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+    }
+)
+_INEXACT = re.compile(r"INTERVAL|_NS\b|^(?:STRUCT|MAP|UNION|VARIANT|GEOMETRY)")
+"""Types whose values change on their way through Python."""
+_INFINITE = (datetime.date.min, datetime.date.max)
+_BEFORE_CONDITION = ("WHERE", "ON", "AND", "OR")
+_AFTER_CONDITION = ("AND", "OR", "RETURNING", "ORDER", "LIMIT", "GROUP", "WHERE", "WHEN", ")", ";", "")
+
+_Edit = tuple[int, int, str]
+
+
+def has_locking_subquery(statement: Statement) -> bool:
+    """Whether `run_locking_subquery` takes a statement."""
+    text = statement.written
+    return ")" in text and statement.kind in _KINDS and locking_subquery(Reader(text)) is not None
+
+
+def run_locking_subquery(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run the first such subquery, and then the statement with its rows. Raises errors.Error."""
+    reader = Reader(number_parameters(statement.text))
+    check_parameters(reader.text, parameters)
+    opening, closing = locking_subquery(reader) or (0, 0)
+    query = with_common(
+        _common_before(reader, opening),
+        reader.text[reader.lexemes[opening].end : reader.lexemes[closing].start],
+    )
+    is_alone = context.connections.transactions.explicit is None
+    with own_transaction(context) if is_alone else nullcontext(), at_position(None):
+        locked = context.run_for(None, query, parameters_in(query, parameters))
+        rows = _Rows(locked.columns, locked.fetchall())
+        rest = reader.text
+        for start, end, text in sorted(_edits(reader, opening, closing, rows), reverse=True):
+            rest = rest[:start] + text + rest[end:]
+        result = context.run(rest, parameters_in(rest, parameters))
+        if result.streaming and not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        result.check()
+        result.runs_again = False
+        return result
+
+
+@dataclass(frozen=True, slots=True)
+class _Rows:
+    """Those that the subquery has locked."""
+
+    columns: Sequence[Column]
+    rows: Sequence[Row]
+
+    def query(self) -> str:
+        """A query that gives them."""
+        casts = (
+            f"CAST(c{at} AS {one.type}) AS {quote_identifier(one.name)}"
+            for at, one in enumerate(self.columns)
+        )
+        listed = (
+            ", ".join(map(_literal, row, self.columns)) for row in self.rows or [(None,) * len(self.columns)]
+        )
+        names = ", ".join(f"c{at}" for at in range(len(self.columns)))
+        values = f"(VALUES ({'), ('.join(listed)})) AS locked({names})"
+        return f"SELECT {', '.join(casts)} FROM {values}{'' if self.rows else ' WHERE false'}"
+
+    def among(self, name: str) -> str | None:
+        """`IN (…)` with the values of a column, or of the only one for `*`; None if there is no such column."""
+        names = [column.name.lower() for column in self.columns]
+        if name == "*" and len(names) == 1:
+            name = names[0]
+        if name.lower() not in names:
+            return None
+        at = names.index(name.lower())
+        return f" IN ({', '.join(_literal(row[at], self.columns[at]) for row in self.rows) or 'NULL'})"
+
+
+def _literal(value: object, column: Column) -> str:
+    if isinstance(value, list):
+        return f"[{', '.join(_literal(element, column) for element in value)}]"
+    day = value.date() if isinstance(value, datetime.datetime) else value
+    if value is not None and (_INEXACT.search(column.type) or day in _INFINITE):
+        raise NotSupportedError(
+            f'a subquery that locks rows cannot return the value of column "{column.name}" ({column.type})',
+            hint="Select only the keys in it, and read the other columns outside.",
+        )
+    return sql_literal(value)
+
+
+def _common_before(reader: Reader, opening: int) -> str:
+    """The queries of the statement's WITH clause that a subquery can read."""
+    for at in range(1, opening):
+        is_inner = reader.word(at) == "WITH" and reader.symbol(at - 1) == "("
+        if is_inner and opening < (reader.closing(at - 1) or 0):
+            raise NotSupportedError(
+                "a subquery that locks rows cannot be inside of a nested WITH query",
+                hint="Move that WITH clause to the beginning of the statement.",
+            )
+    if reader.word(0) != "WITH":
+        return ""
+    end = reader.find(1, "SELECT", *CHANGES) or reader.end
+    named = {lexeme.identifier.lower() for lexeme in reader.lexemes[opening : reader.closing(opening)]}
+    before = [(first, last) for first, last in reader.listed(1, end) if last <= opening]
+    if not any(
+        reader.lexemes[first + (reader.word(first) == "RECURSIVE")].identifier.lower() in named
+        for first, _ in before
+    ):
+        return ""
+    if any(reader.word(at) in CHANGES for at in range(before[-1][1])):
+        raise NotSupportedError(
+            "a subquery that locks rows cannot read a WITH clause that has a data-modifying statement before it",
+            hint="Run that statement separately first.",
+        )
+    return reader.text[reader.lexemes[1].start : reader.lexemes[before[-1][1] - 1].end]
+
+
+def _edits(reader: Reader, opening: int, closing: int, rows: _Rows) -> Iterator[_Edit]:
+    lexemes = reader.lexemes
+    if (condition := _as_condition(reader, opening, closing, rows, "*")) is not None:
+        yield condition
+        return
+    yield lexemes[opening].end, lexemes[closing].start, rows.query()
+    name = _relation_name(reader, opening, closing)
+    for at in range(reader.end):
+        if not name or opening <= at <= closing or lexemes[at].identifier.lower() != name:
+            continue
+        if reader.symbol(at + 1) == ".":
+            yield from _join_condition(reader, at, rows)
+        elif (reader.symbol(at - 4), reader.word(at - 3), reader.word(at - 1), reader.symbol(at + 1)) == (
+            "(",
+            "SELECT",
+            "FROM",
+            ")",
+        ):
+            yield from filter(None, [_as_condition(reader, at - 4, at + 1, rows, lexemes[at - 2].identifier)])
+
+
+def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, column: str) -> _Edit | None:
+    """A list of values in place of `= (…)`, `IN (…)` or `= ANY (ARRAY(…))` after a column in a WHERE clause."""
+    if (reader.word(opening - 1), reader.symbol(opening - 2), reader.symbol(closing + 1)) == (
+        "ARRAY",
+        "(",
+        ")",
+    ):
+        opening, closing = opening - 2, closing + 1
+    is_any = reader.word(opening - 1) == "ANY"
+    at = opening - 1 - is_any
+    is_member = reader.word(at) == "IN" or (reader.symbol(at) == "=" and (is_any or len(rows.rows) < 2))
+    among = (
+        rows.among(column)
+        if is_member and _is_condition(reader, _column_start(reader, at), closing + 1)
+        else None
+    )
+    return None if among is None else (reader.lexemes[at].start, reader.lexemes[closing].end, among)
+
+
+def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
+    """One more condition for the column that `locked.key`, at this index, is equated with."""
+    if reader.symbol(at - 1) == "=":
+        first, last = _column_start(reader, at - 1), at + 3
+        other = reader.piece(first, at - 1)
+    elif reader.symbol(at + 3) == "=" and (found := name_at(reader.lexemes, at + 4)) is not None:
+        first, last = at, found[1]
+        other = reader.piece(at + 4, last)
+    else:
+        return
+    among = rows.among(reader.lexemes[at + 2].identifier) if _is_condition(reader, first, last) else None
+    if other is not None and among is not None:
+        end = reader.lexemes[last - 1].end
+        yield end, end, f" AND {other.text}{among}"
+
+
+def _column_start(reader: Reader, end: int) -> int:
+    """The index at which the qualified name begins that ends before `end`."""
+    start = end - 1
+    while reader.symbol(start - 1) == ".":
+        start -= 2
+    return start
+
+
+def _is_condition(reader: Reader, first: int, last: int) -> bool:
+    """Whether a comparison of a column is a condition of WHERE or ON, for which NULL is as good as false."""
+    after = reader.word(last) or reader.symbol(last)
+    if reader.lexemes[first].kind not in (Kind.WORD, Kind.QUOTED) or after not in _AFTER_CONDITION:
+        return False
+    while reader.symbol(first - 1) == "(" or reader.word(first - 1) in _BEFORE_CONDITION:
+        start = first
+        while first > 0 and reader.depths[first - 1] >= reader.depths[start]:
+            first -= 1
+            if reader.depths[first] == reader.depths[start] and reader.word(first) in (
+                "WHERE",
+                "ON",
+                "SELECT",
+                "SET",
+                "RETURNING",
+            ):
+                return reader.word(first) in ("WHERE", "ON")
+        first -= 1  # The parenthesis around it, which must be a condition as well.
+        closing = (reader.closing(first) or reader.end) + 1
+        if (
+            reader.symbol(first) != "("
+            or (reader.word(closing) or reader.symbol(closing)) not in _AFTER_CONDITION
+        ):
+            return False
+    return False
+
+
+def _relation_name(reader: Reader, opening: int, closing: int) -> str:
+    """The name that WITH or an alias gives the subquery, if nothing else in the statement is given it; else empty."""
+    at = opening - 1
+    while reader.word(at) in ("AS", "NOT", "MATERIALIZED"):
+        at -= 1
+    if at == opening - 1:
+        at = closing + 1 + (reader.word(closing + 1) == "AS")
+    if at >= reader.end or reader.lexemes[at].kind is Kind.SYMBOL or reader.symbol(at + 1) == "(":
+        return ""
+    name = reader.lexemes[at].identifier.lower()
+    others = (
+        index
+        for index in range(reader.end)
+        if index != at
+        and reader.lexemes[index].identifier.lower() == name
+        and reader.symbol(index + 1) != "."
+    )
+    is_read = all(
+        (reader.word(index - 1) or reader.symbol(index - 1)) in ("FROM", "JOIN", "USING", ",")
+        and at < opening
+        for index in others
+    )
+    return name if is_read else ""

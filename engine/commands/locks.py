@@ -1,0 +1,232 @@
+"""LOCK and UNLOCK RESOURCE, LOCK TABLE, and `SELECT pg_advisory_lock(…)`.
+
+An advisory lock is a name or a number that programs agree on; it locks no data. It belongs to the session until it is
+unlocked or the session ends, or to the transaction (`pg_advisory_xact_lock`) until that ends. One with a time to live
+belongs to the role that took it; a session remembers the tokens that it got. LOCK TABLE locks the rows of a table on
+all its shards for the transaction, by the locks that changes of rows take.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ..errors import ProgrammingError
+from ..executor.context import Context
+from ..executor.queries import queries
+from ..executor.remote.failover_wait import refusal
+from ..executor.used_tables import uses_of
+from ..gateway import composed
+from ..gateway.composed import Composed
+from ..gateway.connections.table_locks import DdlScope, FindUses
+from ..gateway.participants.markers import FOR_DDL, is_coordinator
+from ..gateway.results.result import Result
+from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope, parse_advisory
+from ..parser.fingerprint import number_parameters
+from ..parser.locking import LockResource, LockTable, TableMode, UnlockResource, parse_lock
+from ..parser.reader import Piece
+from ..parser.statement import Statement
+from ..storage import duck
+from ..transactions.locks import Mode, Resource
+from ..types import Column, Parameters, quote_string
+
+TOKEN = Column("token", "BIGINT")
+"""What LOCK RESOURCE tells of a lock with a time to live."""
+
+_MODES = {
+    TableMode.ACCESS_SHARE: Mode.INTENTION_SHARED,
+    TableMode.ROW_SHARE: Mode.INTENTION_SHARED,
+    TableMode.ROW_EXCLUSIVE: Mode.INTENTION_EXCLUSIVE,
+    TableMode.SHARE_UPDATE_EXCLUSIVE: Mode.SHARED_INTENTION_EXCLUSIVE,
+    TableMode.SHARE: Mode.SHARED,
+    TableMode.SHARE_ROW_EXCLUSIVE: Mode.SHARED_INTENTION_EXCLUSIVE,
+    TableMode.EXCLUSIVE: Mode.EXCLUSIVE,
+    TableMode.ACCESS_EXCLUSIVE: Mode.EXCLUSIVE,
+}
+"""For each mode the weakest of ours that keeps out whatever PostgreSQL's keeps out of the changes of rows."""
+
+
+def lock(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """LOCK RESOURCE, UNLOCK RESOURCE, LOCK TABLE. Raises errors.Error."""
+    if parameters is not None:
+        raise ProgrammingError("lock statements take no parameters", sqlstate="42P02")
+    asked = parse_lock(statement.text)
+    match asked:
+        case LockResource():
+            token = _lock_resource(context, asked)
+            if token is not None:
+                context.lock_tokens[asked.name] = token
+                return Result((TOKEN,), "LOCK", rows=[(token,)], rowcount=1)
+        case UnlockResource():
+            _unlock_resource(context, asked)
+        case LockTable() if statement.text.startswith(f"LOCK{FOR_DDL}") and is_coordinator(
+            context.gateway, context.client
+        ):
+            _lock_for_ddl(context, DdlScope(uses_of(context, statement).written))
+        case LockTable():
+            _lock_table(context, asked, partial(uses_of, context, statement))
+    return Result((), "UNLOCK" if isinstance(asked, UnlockResource) else "LOCK")
+
+
+def with_token(context: Context, sql: str) -> str:
+    """A LOCK or UNLOCK with the token that the session remembers for the resource, for another node."""
+    statement = parse_lock(sql)
+    if isinstance(statement, LockTable) or statement.token is not None:
+        return sql
+    token = context.lock_tokens.get(statement.name)
+    if token is None:
+        return sql
+    name = quote_string(statement.name)
+    if isinstance(statement, UnlockResource):
+        return f"UNLOCK RESOURCE {name} TOKEN {token}"
+    if statement.ttl_ms is None:
+        return sql
+    waits = "" if statement.timeout_ms is None else f" TIMEOUT {statement.timeout_ms}"
+    return (
+        f"LOCK RESOURCE {name} TTL {statement.ttl_ms} TOKEN {token}{' NOWAIT' if statement.nowait else waits}"
+    )
+
+
+def advisory(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """`SELECT pg_advisory_lock(42)` and its like. Raises errors.Error."""
+    call = parse_advisory(number_parameters(statement.text))
+    if call is None:
+        return queries.run_query(context, statement, parameters)
+    if call.action is AdvisoryAction.UNLOCK_ALL:
+        _unlock_all(context)
+        return _answer(call, "")
+    with composed.numbered_from(statement.text):
+        key = _key(context, call, parameters)
+    if None in key:
+        return _answer(call, None)  # As all functions of NULL.
+    return _answer(call, _ask(context, call, ("advisory", *key)))
+
+
+def lose(context: Context) -> None:
+    """This node is not the primary, or no more: others may have by now what the session has locked or waits for here.
+
+    It is told so with its next statement. Any thread may call this.
+    """
+    transactions = context.connections.transactions
+    locks = transactions.shared.locks
+    locks.kill(transactions.session, refusal("this node is no longer the primary"))
+    if locks.held(transactions.session):
+        locks.release_all(transactions.session)
+        context.at_primary.has_lost_locks = True
+
+
+def _lock_resource(context: Context, statement: LockResource) -> int | None:
+    """The token of a lock with a time to live."""
+    from ..admin.coordination import LockMode, ResourceLocks
+
+    transactions = context.connections.transactions
+    timeout_s = transactions.lock_timeout_s
+    if statement.timeout_ms is not None:
+        timeout_s = statement.timeout_ms / 1000 or None
+    known = context.lock_tokens.get(statement.name)
+    taken = ResourceLocks(context.gateway, context.client).acquire(
+        statement.name,
+        timeout_s=0 if statement.nowait else timeout_s,
+        mode=LockMode.SHARED if statement.shared else LockMode.EXCLUSIVE,
+        owner=transactions.session,
+        ttl_s=None if statement.ttl_ms is None else statement.ttl_ms / 1000,
+        token=known if statement.token is None else statement.token,
+    )
+    return taken.token
+
+
+def _unlock_resource(context: Context, statement: UnlockResource) -> None:
+    from ..admin.coordination import ResourceLocks
+
+    known = context.lock_tokens.pop(statement.name, None)
+    ResourceLocks(context.gateway, context.client).release(
+        statement.name,
+        owner=context.connections.transactions.session,
+        token=known if statement.token is None else statement.token,
+    )
+
+
+def _lock_for_ddl(context: Context, scope: DdlScope) -> None:
+    """Wait for the users of tables that a coordinator is about to change. A transaction block keeps the locks."""
+    transactions = context.connections.transactions
+    with transactions.changing("") as transaction:
+        transaction.is_counted &= not transaction.implicit
+        transactions.definitions.acquire(transaction, scope.locks)
+        if not transaction.implicit:
+            # The DDL may add a constraint that only the metadata group knows, and that an old snapshot cannot check.
+            transactions.shared.note_ddl(scope.changed, transaction)
+
+
+def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
+    from ..gateway.participants.lookup import participant_of  # Late: it needs the planner.
+
+    transactions = context.connections.transactions
+    transaction = transactions.explicit
+    if transaction is None:
+        raise ProgrammingError(
+            "LOCK TABLE can only be used in transaction blocks",
+            sqlstate="25P01",
+            hint="Run BEGIN first. The lock is held until the end of the transaction.",
+        )
+    if statement.mode is not TableMode.ACCESS_SHARE and not transactions.is_remote:
+        transactions.shared.check_takes_changes(transaction)
+    transactions.lock_tables(uses)
+    for name, position in zip(statement.tables, statement.positions, strict=True):
+        table = context.gateway.find_placed(name)
+        if table is None:
+            raise ProgrammingError(
+                f'''sharded table "{".".join(name)}" does not exist''', sqlstate="42P01", position=position
+            )
+        participant = participant_of(context.gateway, context.connections, table)
+        participant.lock_table(table, _MODES[statement.mode], "nowait" if statement.nowait else "wait")
+
+
+def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[int | None, ...]:
+    """The values of a call's arguments: one BIGINT, or two INTEGERs. The two kinds never mean the same lock."""
+    kind = "BIGINT" if len(call.arguments) == 1 else "INTEGER"
+    pieces: list[tuple[str, int | None]] = [("SELECT ", None)]
+    for argument in call.arguments:
+        pieces += _cast(argument, kind)
+    pieces[-1] = (f" AS {kind})", None)
+    context.gateway.transactions.show()  # They may come from a query, which runs here as it is.
+    connection = composed.execute(context.connections.gateway, Composed(tuple(pieces)), parameters)
+    return tuple(duck.guarded(connection.fetchall)[0])
+
+
+def _cast(argument: Piece, kind: str) -> list[tuple[str, int | None]]:
+    return [("CAST(", None), (argument.text, argument.offset), (f" AS {kind}), ", None)]
+
+
+def _ask(context: Context, call: AdvisoryCall, resource: Resource) -> bool | str:
+    """Do what a call asks for; what it answers."""
+    transactions = context.connections.transactions
+    locks = transactions.shared.locks
+    mode = Mode.SHARED if call.shared else Mode.EXCLUSIVE
+    if call.action is AdvisoryAction.UNLOCK:
+        return locks.release(transactions.session, resource, mode)
+    owner, ends_with_statement = transactions.session, False
+    if call.scope is Scope.TRANSACTION:
+        transaction = transactions.explicit
+        ends_with_statement = transaction is None
+        owner = transactions.session if transaction is None else transaction.id
+    taken = locks.acquire(
+        owner,
+        resource,
+        mode,
+        timeout_s=transactions.lock_timeout_s,
+        wait="skip" if call.action is AdvisoryAction.TRY else "wait",
+    )
+    if ends_with_statement and taken:
+        locks.release(owner, resource, mode)
+    return taken if call.action is AdvisoryAction.TRY else ""
+
+
+def _unlock_all(context: Context) -> None:
+    transactions = context.connections.transactions
+    locks = transactions.shared.locks
+    for resource in locks.held(transactions.session):
+        if resource[0] == "advisory":
+            locks.release(transactions.session, resource)
+
+
+def _answer(call: AdvisoryCall, value: bool | str | None) -> Result:
+    return Result((call.result,), "SELECT", rows=[(value,)], rowcount=1)

@@ -1,0 +1,187 @@
+"""Materialized views. One is a table whose options have a query, so it is stored, sharded and backed up as any other.
+
+Each statement here runs ordinary ones in one transaction, which find their own way to the primary and the groups. A
+refresh deletes and inserts rows, so readers keep their snapshots and never wait for it.
+An incremental one is a view with an option instead (`executor/incremental_views/`).
+"""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+
+from ..access.roles import RELATION
+from ..catalog.capture import Key
+from ..catalog.model import Table
+from ..catalog.table_options import TableOptions, set_clause
+from ..cluster.forwarding.forwarding import catch_up
+from ..errors import Error, Notice, NotSupportedError, ProgrammingError
+from ..executor.context import Context
+from ..executor.derived_tables import REFRESHING, check_owns, owner_of
+from ..executor.dml.subtransactions import as_one
+from ..executor.privileges import permission
+from ..executor.uncommitted_ddl import used_names
+from ..gateway.results.result import Result
+from ..gateway.services.sessions import Client
+from ..gateway.shards.names import user_table
+from ..parser.bodies import qualified
+from ..parser.clauses import parse_sort_change
+from ..parser.materialized import ViewStatement, parse_view_statement
+from ..parser.sort_keys import SortKey, sort_key_text
+from ..parser.statement import Statement
+from ..storage import interruption
+from ..types import Parameters, quote_identifier
+from .ddl.table_options import check_is_query
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """A statement whose kind is MATERIALIZED. Raises errors.Error."""
+    parsed = parse_view_statement(statement.text)
+    if parameters:
+        raise NotSupportedError("materialized views may not be defined using bound parameters")
+    catch_up(context)
+    tag, rowcount = "COMMENT" if parsed.verb == "COMMENT" else f"{parsed.verb} MATERIALIZED VIEW", -1
+    if parsed.verb == "CREATE":
+        _create(context, parsed)
+    elif parsed.verb == "REFRESH" and (key := _incremental(context, parsed.names[0])):
+        if not parsed.has_data:
+            raise NotSupportedError("an incremental materialized view cannot use WITH NO DATA")
+        _maintain(context, key, is_at_primary=statement.object_kind == "BUILD")
+    elif parsed.verb == "REFRESH":
+        with as_one(context):
+            rowcount = _refresh(context, _find(context, parsed.names[0]), has_data=parsed.has_data)
+    else:
+        _pass_on(context, parsed)
+    return Result((), tag, rowcount=rowcount)
+
+
+def _pass_on(context: Context, parsed: ViewStatement) -> None:
+    """ALTER, DROP or COMMENT."""
+    found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
+    views = [name for name in found if _incremental(context, name)]
+    tables = [_find(context, name) for name in found if name not in views]
+    if views and parsed.names[1:]:  # DuckDB drops one view at a time.
+        with as_one(context):
+            for name in found:
+                context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
+    elif views and (sort_key := parse_sort_change(parsed.table_sql)) is not None:
+        _sort_incremental(context, views[0], sort_key)
+    elif views or tables:
+        context.run(parsed.view_sql if views else parsed.table_sql).close()
+
+
+def _sort_incremental(context: Context, name: tuple[str, ...], key: SortKey) -> None:
+    target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
+    context.run(f"ALTER VIEW {target} {set_clause({'sorted_by': sort_key_text(key)})}").close()
+
+
+def _create(context: Context, parsed: ViewStatement) -> None:
+    (name,) = parsed.names
+    if parsed.is_conditional and _exists(context, name):
+        context.notices.append(Notice(f'relation "{name[-1]}" already exists, skipping', sqlstate="42P07"))
+        return
+    if context.gateway.is_elsewhere(name):
+        raise NotSupportedError("a materialized view cannot be temporary, or in an attached database")
+    check_is_query(parsed.query)
+    _check_uses_no_temporary(context, parsed.query)
+    target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
+    if parsed.is_incremental:
+        _create_incremental(context, parsed, target)
+        return
+    options = TableOptions(query=parsed.query, refresh_interval=parsed.interval, is_populated=parsed.has_data)
+    with as_one(context):
+        context.run(parsed.table_sql).close()
+        context.run(f"ALTER TABLE {target} {set_clause(options.settings)}").close()
+
+
+def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
+    gateway, sql = context.gateway, parsed.view_sql
+    if (schema := gateway.schema_and_name(parsed.names[0])[0]).lower() != "main":
+        # A view looks in its own schema first. Written out, its names cannot come to mean other tables.
+        own = {
+            name
+            for kind, place, name in gateway.catalog.objects()
+            if (kind, place) == (RELATION, schema.lower())
+        }
+        sql = sql.removesuffix(parsed.query) + qualified(
+            parsed.query, lambda name: schema if name.lower() in own else ""
+        )
+    with as_one(context):
+        context.run(sql).close()
+        context.run(f"ALTER VIEW {target} SET (incremental = true)").close()
+        if parsed.sort_key:
+            _sort_incremental(context, parsed.names[0], parsed.sort_key)
+    try:
+        context.run(f"REFRESH MATERIALIZED VIEW {target}").close()
+    except Error:
+        with interruption.undisturbed(), suppress(Error):
+            context.run(f"DROP VIEW {target}").close()
+        raise
+
+
+def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
+    """Do now what the job of an incremental view would. A transaction leaves that to the job."""
+    gateway = context.gateway
+    check_owns(context, key)
+    if context.connections.transactions.explicit is not None or gateway.open_session is None:
+        return
+    if not is_at_primary:
+        context.run(f"REFRESH INCREMENTAL MATERIALIZED VIEW {'.'.join(map(quote_identifier, key))}").close()
+        return
+    from ..executor.incremental_views.maintenance import maintain  # Late: few databases have such views.
+
+    with context.connections.transactions.changing("REFRESH MATERIALIZED VIEW") as transaction:
+        transaction.is_counted = False
+        transaction.check_may_write("REFRESH MATERIALIZED VIEW")
+    interruption.go_on()
+    session = gateway.open_session(Client(application="jobs"))
+    with closing(session), interruption.woken_by_stop(session.cancel):
+        if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
+            session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
+        maintain(gateway, session, key)
+
+
+def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
+    """The key of the incremental view that a name means."""
+    schema, last = context.gateway.schema_and_name(name)
+    key = schema.lower(), last.lower()
+    return key if context.gateway.catalog.options.get(key, TableOptions()).is_incremental else None
+
+
+def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
+    options, target = context.gateway.catalog.options[table.key], user_table(table)
+    check_owns(context, table.key)
+    _check_uses_no_temporary(context, options.query)
+    insert = f"INSERT INTO {target} AS {REFRESHING} SELECT * FROM ({options.query}\n)"
+    # Its owner must not get to see more by having a superuser refresh it.
+    caller, context.client = context.client, owner_of(context.gateway, table, options)
+    try:
+        permission.check(context, Statement(insert))
+    finally:
+        context.client = caller
+    if options.is_populated != has_data:  # First: DDL after a write would have to copy the table.
+        context.run(f"ALTER TABLE {target} SET (populated = {has_data})").close()
+    context.run(f"DELETE FROM {target} AS {REFRESHING}").close()
+    return context.run(insert).rowcount if has_data else 0
+
+
+def _exists(context: Context, name: tuple[str, ...]) -> bool:
+    gateway = context.gateway
+    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    return gateway.find_listed(name) is not None or any(one.key == key for one in gateway.catalog.definitions)
+
+
+def _find(context: Context, name: tuple[str, ...]) -> Table:
+    table = context.gateway.find_listed(name)
+    if not _exists(context, name):
+        raise ProgrammingError(f'materialized view "{name[-1]}" does not exist', sqlstate="42P01")
+    if table is None or not context.gateway.catalog.options.get(table.key, TableOptions()).query:
+        raise ProgrammingError(f'"{name[-1]}" is not a materialized view', sqlstate="42809")
+    return table
+
+
+def _check_uses_no_temporary(context: Context, query: str) -> None:
+    if names := used_names(context, Statement(query), context.temporaries) if context.temporaries else ():
+        raise NotSupportedError(
+            f'a materialized view cannot use "{names[0]}", which is temporary in this session',
+            hint="Drop the temporary table or view first.",
+        )

@@ -1,0 +1,265 @@
+"""SET, RESET, USE, PRAGMA, INSTALL, LOAD and SHOW of a setting: which are the session's, which DuckDB's."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+from ..admin.system_tables.population import fill_system_tables
+from ..errors import NotSupportedError, ProgrammingError
+from ..executor.context import Context
+from ..executor.queries.queries import stream
+from ..executor.settings import emulated_settings, paths, profiling
+from ..executor.settings.duckdb_settings import apply_setting, parts_of
+from ..gateway import listing
+from ..gateway.own_settings import FAST_PATH, OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
+from ..gateway.results.result import Result
+from ..parser.consistency import Consistency
+from ..parser.dialect import Dialect
+from ..parser.durations import milliseconds
+from ..parser.isolation import Isolation
+from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.statement import Statement
+from ..storage import duck
+from ..storage.interruption import undisturbed
+from ..types import Column, Parameters
+
+
+def setting(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """SET, RESET, USE, PRAGMA, INSTALL, LOAD."""
+    sql = statement.text
+    if parameters is not None:
+        raise ProgrammingError("configuration statements take no parameters", sqlstate="42P02")
+    lexemes = significant(sql)
+    own = _own_name(lexemes)
+    if own is not None:
+        return _set_own(context, lexemes, own)
+    if _is_kept(context, sql, lexemes):
+        return Result((), lexemes[0].upper)
+    listed = listing.listing_sql(context.gateway, sql)
+    if listed is not None:
+        return stream(context, context.connections.gateway, listed, None)
+    if [lexeme.upper for lexeme in lexemes[:2]] == ["PRAGMA", "FORCE_CHECKPOINT"]:
+        context.gateway.transactions.checkpoint()
+        return Result((), "PRAGMA")
+    from .files.export_database import pragma  # Late: it takes COPY apart, which the program starts without.
+
+    moved = pragma(context, lexemes)
+    if moved is not None:
+        return moved
+    fill_system_tables(context.gateway, sql)
+    if lexemes[0].upper == "LOAD":
+        context.gateway.has_foreign_functions = True
+    with context.gateway.settings_changes:
+        return apply_setting(context.gateway, context.connections, sql)
+
+
+def _is_kept(context: Context, sql: str, lexemes: list[Lexeme]) -> bool:
+    """Run it if it is about a setting that duckraft keeps in DuckDB's place: whether it is. Raises errors.Error."""
+    verb, scope, name, _ = parts_of(lexemes)
+    if scope == "VARIABLE" or verb in ("INSTALL", "LOAD"):
+        return False
+    if verb != "PRAGMA" or any(lexeme.text == "=" for lexeme in lexemes[2:3]):
+        emulated_settings.check_unlocked(context, name)
+    if name in paths.NAMES:
+        paths.set_path(context, sql, lexemes, name)
+    elif name in profiling.SWITCHES:
+        profiling.switch(context, sql)
+    elif (known := emulated_settings.kept_name(name)) is not None:
+        emulated_settings.apply(context, known, sql, resets=verb == "RESET")
+    else:
+        return False
+    return True
+
+
+def shown(context: Context, sql: str) -> Result | None:
+    """`SHOW name` of a setting of our own, or of transactions; None for every other statement."""
+    lexemes = significant(sql) if sql[:5].lower() == "show " and len(sql) < 100 else []
+    words = [lexeme.identifier.lower() for lexeme in lexemes[1:] if lexeme.text != ";"]
+    if len(words) == 1 and words[0] in READABLE and words[0] != "archive":  # That is a list, too.
+        one = READABLE[words[0]]
+        values = context.gateway.own_settings if one.is_global else context.own_settings
+        return _row(one.name, values.get(one.name, one.default))
+    return _shown_of_transactions(context, words)
+
+
+def _shown_of_transactions(context: Context, words: list[str]) -> Result | None:
+    """`SHOW transaction_isolation` and the like: of the open transaction, else of the next."""
+    transaction = context.connections.transactions.explicit
+    if words in (["transaction_isolation"], ["transaction", "isolation", "level"]):
+        level = context.default_isolation if transaction is None else transaction.isolation
+        return _row("transaction_isolation", level)
+    if words == ["transaction_read_only"]:
+        read_only = (
+            context.connections.transactions.default_read_only
+            if transaction is None
+            else transaction.read_only
+        )
+        return _row("transaction_read_only", on_or_off(read_only))
+    return None
+
+
+def on_or_off(value: bool) -> str:
+    """A Boolean setting as text."""
+    return "on" if value else "off"
+
+
+def _row(name: str, value: str) -> Result:
+    return Result((Column(name, "VARCHAR"),), "SHOW", rows=[(str(value),)], rowcount=1)
+
+
+def _own_name(lexemes: list[Lexeme]) -> str | None:
+    """The name of the setting of ours that a statement sets or resets, if it does."""
+    rest = lexemes[1:]
+    if rest and rest[0].upper in ("SESSION", "LOCAL", "GLOBAL"):
+        rest = rest[1:]
+    verb = lexemes[0].upper
+    name = rest[0].identifier.lower() if rest and verb in ("SET", "RESET", "PRAGMA") else ""
+    if name.startswith("duckraft_") and name not in OWN:
+        raise ProgrammingError(
+            f'unrecognized configuration parameter "{name}"',
+            sqlstate="42704",
+            hint=f"Valid settings are: {', '.join(OWN)}.",
+        )
+    return name if name in OWN else None
+
+
+def _set_own(context: Context, lexemes: list[Lexeme], name: str) -> Result:
+    verb = lexemes[0].upper
+    at = next(index for index, lexeme in enumerate(lexemes) if lexeme.identifier.lower() == name)
+    if not OWN[name].is_global and any(lexeme.upper in ("GLOBAL", "LOCAL") for lexeme in lexemes[1:at]):
+        raise NotSupportedError(
+            f'"{name}" can only be set for a session', hint=f"Use SET {name} = … in each session."
+        )
+    default = context.initial_settings.get(name, OWN[name].default)
+    keep(context, name, default if verb == "RESET" else _value(lexemes[at + 1 :], name, default))
+    return Result((), verb)
+
+
+def keep(context: Context, name: str, value: str) -> None:
+    """Give a setting of our own a value that was checked."""
+    _EFFECTS[name](context, value)
+    if OWN[name].is_global:
+        context.gateway.keep_setting(name, value)
+        return
+    context.own_settings = {**context.own_settings, name: value}
+    repeated = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
+    with undisturbed():  # Else a statement_timeout that is too short could not be lengthened again.
+        duck.execute(context.connections.gateway, repeated, [context.own_settings])
+        context.connections.repeat_on_shards(VARIABLE, repeated, [context.own_settings])
+
+
+def _value(lexemes: list[Lexeme], name: str, default: str) -> str:
+    """The value that stands behind the name: a string, a number or a word."""
+    if len(lexemes) != 2 or not (lexemes[0].text == "=" or lexemes[0].upper == "TO"):
+        raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
+    given = lexemes[1]
+    if given.upper == "DEFAULT":
+        return default
+    text = given.text[1:-1].replace("''", "'") if given.kind is Kind.STRING else given.identifier
+    return OWN[name].checked(text)
+
+
+def _set_binding(context: Context, value: str) -> None:
+    context.binding = value
+
+
+def _set_catalog_version(context: Context, value: str) -> None:
+    context.catalog_version = int(value) if value.isdigit() else None
+
+
+def _set_switches(context: Context, value: str) -> None:
+    first, _, last = value.partition("-")
+    context.switches = range(int(first), int(last) + 1) if last else None
+
+
+def _seconds(name: str, value: str) -> float | None:
+    return milliseconds(value, name) / 1000 or None
+
+
+def _set_statement_timeout(context: Context, value: str) -> None:
+    context.statement_timeout_s = _seconds("statement_timeout", value)
+
+
+def _set_lock_timeout(context: Context, value: str) -> None:
+    context.connections.transactions.lock_timeout_s = _seconds("lock_timeout", value)
+
+
+def _set_transaction_timeout(context: Context, value: str) -> None:
+    context.limits.transaction_timeout_s = _seconds("transaction_timeout", value)
+
+
+def _set_idle_timeout(context: Context, value: str) -> None:
+    context.limits.idle_timeout_s = _seconds("idle_in_transaction_session_timeout", value)
+
+
+def _set_isolation(context: Context, value: str) -> None:
+    context.default_isolation = Isolation(value)
+
+
+def _set_read_only(context: Context, value: str) -> None:
+    context.connections.transactions.default_read_only = value == "on"
+
+
+def _set_table_strategy(context: Context, value: str) -> None:
+    context.connections.prefers_reference = value == "reference"
+
+
+def _set_dialect(context: Context, value: str) -> None:
+    context.dialect = Dialect(value)
+    context.connections.refuses_repeated_keys = context.dialect is Dialect.POSTGRESQL
+
+
+def _set_consistency(context: Context, value: str) -> None:
+    context.reads.consistency = Consistency(value)
+
+
+def _set_max_staleness(context: Context, value: str) -> None:
+    context.reads.max_staleness_s = milliseconds(value, "max_staleness") / 1000
+
+
+def _set_failover_timeout(context: Context, value: str) -> None:
+    context.at_primary.failover_timeout_s = milliseconds(value, "failover_timeout") / 1000
+
+
+def _set_slow_query_threshold(context: Context, value: str) -> None:
+    slow_queries = context.gateway.monitor.slow_queries
+    slow_queries.threshold_s = math.inf if value == "off" else milliseconds(value, "") / 1000
+
+
+def _set_slow_query_values(context: Context, value: str) -> None:
+    context.gateway.monitor.slow_queries.masks_values = value == "masked"
+
+
+def _set_result_cache_size(context: Context, value: str) -> None:
+    from ..gateway.results.cache import ResultCache  # Late: it is off in most programs.
+
+    gateway = context.gateway
+    with gateway.system_lock:
+        if gateway.result_cache is None:
+            gateway.result_cache = ResultCache()
+        gateway.result_cache.resize(size_bytes(value))
+
+
+_EFFECTS: dict[str, Callable[[Context, str], None]] = {
+    "duckraft_binding": _set_binding,
+    "duckraft_catalog_version": _set_catalog_version,
+    "duckraft_switches": _set_switches,
+    FAST_PATH: lambda _context, _value: None,
+    REVOCABLE_READS: lambda _context, _value: None,  # Reads look at the value itself.
+    "statement_timeout": _set_statement_timeout,
+    "lock_timeout": _set_lock_timeout,
+    "transaction_timeout": _set_transaction_timeout,
+    "idle_in_transaction_session_timeout": _set_idle_timeout,
+    "default_transaction_isolation": _set_isolation,
+    "default_transaction_read_only": _set_read_only,
+    "default_table_strategy": _set_table_strategy,
+    "dialect": _set_dialect,
+    "consistency": _set_consistency,
+    "max_staleness": _set_max_staleness,
+    "failover_timeout": _set_failover_timeout,
+    "slow_query_threshold": _set_slow_query_threshold,
+    "result_cache": lambda _context, _value: None,  # Queries look at the value itself.
+    "result_cache_size": _set_result_cache_size,
+    "slow_query_values": _set_slow_query_values,
+}

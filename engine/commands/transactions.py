@@ -1,0 +1,373 @@
+"""BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD, and what is prepared by name.
+
+Leaves to others: how a statement is written (`parser/transaction.py`), what a transaction sees and how it ends
+(`gateway/connections/transactions.py` and `gateway/connections/preparing.py`), that a transaction in which a statement
+has failed takes nothing but its end (`dispatch/pipeline.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from ..catalog.standby import takes_no_changes
+from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError
+from ..executor.context import Context
+from ..executor.dml.temporary import note_temporaries
+from ..executor.queries.fragments import is_planned
+from ..gateway.gateway import Gateway
+from ..gateway.participants.markers import OVER_VIEWS
+from ..gateway.results.result import Result
+from ..gateway.services.access_control import EMBEDDED
+from ..parser.isolation import Isolation
+from ..parser.statement import Statement
+from ..parser.transaction import (
+    Begin,
+    Commit,
+    EndPrepared,
+    HoldCommits,
+    HoldSnapshot,
+    Modes,
+    Prepare,
+    Release,
+    Rollback,
+    RollbackTo,
+    Savepoint,
+    SetConstraints,
+    SetSession,
+    SetTransaction,
+    parse_transaction,
+)
+from ..storage import interruption
+from ..transactions.distributed.names import PREFIX
+from ..transactions.prepared import Owner
+from ..transactions.transaction import State, Transaction
+from ..types import Column, Parameters
+from . import settings
+
+CHECKPOINTING = "cannot take a snapshot until a checkpoint has ended"
+_VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
+
+
+def transact(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """A statement whose kind is TRANSACTION. Raises errors.Error."""
+    if parameters is not None:
+        raise ProgrammingError("transaction control statements take no parameters", sqlstate="42P02")
+    command = parse_transaction(statement.text)
+    match command:
+        case Begin(modes):
+            return _begin(context, modes)
+        case Commit(chain):
+            return _end(context, chain, "COMMIT")
+        case Rollback(chain):
+            return _end(context, chain, "ROLLBACK")
+        case Savepoint() | Release() | RollbackTo():
+            return _savepoint(context, command)
+        case SetTransaction(modes):
+            return _set_transaction(context, modes)
+        case SetSession(modes):
+            return _set_session(context, modes)
+        case SetConstraints(names, deferred):
+            return _set_constraints(context, names, deferred=deferred)
+        case Prepare(name):
+            return _prepare(context, name)
+        case EndPrepared(name, commits):
+            return _end_prepared(context, name, commits=commits)
+        case HoldCommits(duration_ms):
+            return _hold_commits(context, duration_ms / 1000, statement.written)
+        case HoldSnapshot(is_on):
+            return _hold_snapshot(
+                context, is_on=is_on, is_for_fragments=is_planned(context, statement.written)
+            )
+
+
+def try_begin(context: Context, statement: Statement) -> Result | None:
+    """Run a valid BEGIN, unless it would fail or wait for a lull."""
+    transactions, command = context.connections.transactions, parse_transaction(statement.text)
+    can_begin = transactions.current is None and not transactions.shared.lulls
+    return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
+
+
+def _begin(context: Context, modes: Modes, *, waits: bool = True) -> Result:
+    transactions = context.connections.transactions
+    if transactions.explicit is not None:
+        raise ProgrammingError(
+            "there is already a transaction in progress",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK it first.",
+        )
+    isolation = modes.isolation or context.default_isolation
+    read_only = transactions.default_read_only if modes.read_only is None else modes.read_only
+    transactions.begin(isolation, read_only=read_only, waits=waits)
+    return Result((), "BEGIN")
+
+
+_NOT_COMMITTED = Notice(
+    "nothing was committed: the transaction had failed and was rolled back",
+    sqlstate="01000",
+    severity="WARNING",
+)
+
+
+_NOT_UNDONE = Notice(
+    "writes to attached databases were not rolled back because they are not part of the transaction",
+    sqlstate="01000",
+    severity="WARNING",
+)
+
+
+def _end(context: Context, chain: bool, verb: str) -> Result:
+    """COMMIT or ROLLBACK. A COMMIT of a transaction that has failed is a ROLLBACK, and says so.
+
+    Where it was ended from outside, nobody has seen an error yet perhaps: COMMIT raises it.
+    """
+    transactions = context.connections.transactions
+    transaction = _open_transaction(context, verb)
+    if verb == "ROLLBACK" or transaction.failure is not None:
+        transactions.roll_back()
+        if verb == "COMMIT" and transaction.failure is not None:
+            raise transaction.failure
+        tag = verb
+    else:
+        tag = "COMMIT" if transactions.commit() else "ROLLBACK"
+        if tag == "ROLLBACK":  # Few programs look at it.
+            context.notices.append(_NOT_COMMITTED)
+    if (
+        tag == "ROLLBACK"
+        and transactions.beside.has_lasting
+        and transaction.isolation is not Isolation.REPEATABLE_READ
+    ):
+        context.notices.append(_NOT_UNDONE)
+    if chain:
+        transactions.begin(transaction.isolation, read_only=transaction.read_only, waits=False)
+    return Result((), tag)
+
+
+def _prepare(context: Context, name: str) -> Result:
+    """PREPARE TRANSACTION. One that has failed is rolled back, as by COMMIT."""
+    transactions, verb = context.connections.transactions, "PREPARE TRANSACTION"
+    transaction = _open_transaction(context, verb)
+    if transaction.failure is not None:
+        transactions.roll_back()
+        raise transaction.failure
+    if transaction.state is State.ACTIVE:
+        context.gateway.transactions.check_takes_changes(transaction)
+        _expect_prepared(context.gateway)
+    client = context.client
+    if transactions.preparing.prepare(name, Owner(client.user, client.identity)):
+        return Result((), verb)
+    context.notices.append(_NOT_COMMITTED)
+    return Result((), "ROLLBACK")
+
+
+def _expect_prepared(gateway: Gateway) -> None:
+    """Say in the catalog, once, that the shards may have prepared transactions. Raises errors.Error."""
+    if not gateway.catalog.prepares:
+        with gateway.write_lock:
+            gateway.shard_files.ensure([])  # The reference shard takes those that have changed nothing.
+            gateway.catalogs.publish(replace(gateway.catalog, prepares=True))
+
+
+def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
+    transactions, verb = context.connections.transactions, f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED"
+    if context.gateway.catalog.standby is not None:
+        raise takes_no_changes()
+    if transactions.explicit is not None:
+        transactions.check_usable()
+        raise ProgrammingError(
+            f"{verb} cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    # Its owner must not end one part of a distributed transaction alone.
+    is_part = name.startswith(PREFIX) and context.gateway.groups is not None
+    transactions.preparing.end(
+        name, lambda owner: may_end(context, None if is_part else owner), commits=commits
+    )
+    return Result((), verb)
+
+
+def may_end(context: Context, owner: Owner | None) -> bool:
+    """Whether the session may end a prepared transaction of this owner; for None, of any."""
+    client = context.client
+    return owner == Owner(client.user, client.identity) or (
+        client.protocol == EMBEDDED or context.gateway.access.may_everything(client)
+    )
+
+
+def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:
+    transactions = context.connections.transactions
+    transaction = _open_transaction(context, _VERBS[type(statement)])
+    if not transaction.is_open:
+        transactions.check_usable()
+    match statement:
+        case RollbackTo(name):
+            transactions.roll_back_to(name)
+            if context.temporaries:
+                note_temporaries(context)
+            return Result((), "ROLLBACK")
+        case Savepoint(name):
+            transactions.check_usable()
+            _check_takes_savepoint(context, transaction)
+            transactions.savepoint(name)
+            return Result((), "SAVEPOINT")
+        case Release(name):
+            transactions.check_usable()
+            transactions.release_savepoint(name)
+            return Result((), "RELEASE")
+
+
+def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
+    """Going back takes new snapshots at REPEATABLE READ, and temporary rows go with the old."""
+    if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries:
+        raise NotSupportedError(
+            "savepoints are not supported at REPEATABLE READ when temporary tables exist",
+            hint="Use READ COMMITTED or SERIALIZABLE.",
+        )
+
+
+def _set_transaction(context: Context, modes: Modes) -> Result:
+    """SET TRANSACTION: only before the transaction has looked at anything, but for READ ONLY."""
+    transaction = _open_transaction(context, "SET TRANSACTION")
+    weaker = modes.isolation not in (None, transaction.isolation) or modes.read_only is False
+    if weaker and context.connections.transactions.has_looked:
+        raise ProgrammingError(
+            "SET TRANSACTION must be called before any query",
+            sqlstate="25001",
+            hint="Specify the transaction mode in BEGIN.",
+        )
+    if modes.isolation is not None:
+        transaction.isolation = modes.isolation
+    if modes.read_only is not None:
+        transaction.read_only = modes.read_only
+    return Result((), "SET")
+
+
+def _set_session(context: Context, modes: Modes) -> Result:
+    if modes.isolation is not None:
+        settings.keep(context, "default_transaction_isolation", modes.isolation.value)
+    if modes.read_only is not None:
+        settings.keep(context, "default_transaction_read_only", settings.on_or_off(modes.read_only))
+    return Result((), "SET")
+
+
+def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
+    """SET CONSTRAINTS, which outside of a transaction has nothing to be about."""
+    keys = (key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys)
+    known = {key.name.lower(): key for key in sorted(keys, key=lambda key: key.deferrable)}
+    for name in names:
+        if name not in known:
+            raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate="42704")
+        if not known[name].deferrable:
+            raise ProgrammingError(
+                f'constraint "{name}" is not deferrable',
+                sqlstate="42809",
+                hint="Declare the constraint DEFERRABLE.",
+            )
+    transactions = context.connections.transactions
+    if transactions.explicit is not None:
+        transactions.check_usable()
+        transactions.snapshots.let_go()
+        transactions.keys.set_modes(names, deferred=deferred)
+    return Result((), "SET CONSTRAINTS")
+
+
+def _open_transaction(context: Context, verb: str) -> Transaction:
+    transaction = context.connections.transactions.explicit
+    if transaction is None:
+        raise ProgrammingError(
+            f"{verb}: there is no transaction in progress",
+            sqlstate="25P01",
+            hint="Without BEGIN, each statement runs in its own transaction.",
+        )
+    return transaction
+
+
+def _hold_commits(context: Context, duration_s: float, sql: str) -> Result:
+    """HOLD COMMITS: begin a transaction that sees the database as it stays until the hold ends.
+
+    It tells which transactions are prepared: they may end at any time. When they are let go, it tells whether all
+    commits have waited. Raises errors.Error.
+    """
+    transactions, held = context.connections.transactions, context.held_commits
+    holds = transactions.shared.holds
+    if not duration_s:
+        context.held_commits = None
+        is_whole = held is not None and holds.let_go(held)
+        return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
+    access = context.gateway.access
+    if access.has_users and not access.may_everything(context.client):
+        raise ProgrammingError(
+            "permission denied to run HOLD COMMITS",
+            sqlstate="42501",
+            hint="Only superusers can pause commits.",
+        )
+    if transactions.explicit is not None:
+        raise ProgrammingError(
+            "HOLD COMMITS cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="HOLD COMMITS starts its own transaction. COMMIT or ROLLBACK first.",
+        )
+    if held is None:
+        context.held_commits = holds.hold(duration_s)
+    else:  # One that was too short stays so, for who lets it go.
+        holds.renew(held, duration_s)
+    is_for_fragments = is_planned(context, sql)
+    is_over_views = is_for_fragments and OVER_VIEWS in sql
+    if context.client.node and not is_over_views and transactions.shared.is_held_up():
+        # It must not wait here, since it may be holding other groups, too.
+        raise OperationalError(CHECKPOINTING, sqlstate="55006", retryable=True)
+    names = (
+        transactions.shared.prepared.names
+    )  # Before it looks: one that ends now is in both rather than in none.
+    begun = transactions.begin(
+        Isolation.REPEATABLE_READ, read_only=transactions.default_read_only, waits=False
+    )
+    begun.left_out = frozenset()  # This is its moment, whatever groups there are.
+    if is_over_views:
+        transactions.snapshots.hold_for_views(begun)
+    elif is_for_fragments:
+        transactions.snapshots.hold_for_gateway(begun)
+    else:
+        transactions.snapshots.start_statement()
+    return Result((Column("prepared", "VARCHAR"),), "HOLD COMMITS", rows=[(name,) for name in names])
+
+
+def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> Result:
+    """HOLD SNAPSHOT: have the queries of the open transaction see what is committed now. Raises errors.Error."""
+    transactions, verb = context.connections.transactions, "HOLD SNAPSHOT"
+    transaction = _open_transaction(context, verb)
+    transactions.check_usable()
+    if not is_on:
+        transactions.snapshots.let_go()
+    elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
+        raise snapshot_under_locks()
+    elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
+        transactions.lock_tables(reads=True)
+        transactions.write_sets.spill()
+        transactions.snapshots.hold_now(transaction, is_gateway_only=is_for_fragments)
+    return Result((), verb)
+
+
+def snapshot_under_locks() -> ProgrammingError:
+    """The error for a HOLD SNAPSHOT that would move the snapshot on which locks were taken."""
+    return ProgrammingError(
+        "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that holds locks",
+        sqlstate="25001",
+        hint="Run it before acquiring locks, or use READ COMMITTED.",
+    )
+
+
+@contextmanager
+def own_transaction(context: Context, isolation: Isolation | None = None) -> Iterator[None]:
+    """Run the block as one transaction, by default of the session's level. None may be open. Raises errors.Error."""
+    context.run("BEGIN" if isolation is None else f"BEGIN ISOLATION LEVEL {isolation.value.upper()}").close()
+    try:
+        yield
+        context.run("COMMIT").close()
+    except BaseException:
+        if context.connections.transactions.explicit is not None:
+            with interruption.undisturbed():
+                context.run("ROLLBACK").close()
+        raise

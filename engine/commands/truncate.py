@@ -1,0 +1,59 @@
+"""TRUNCATE, whose RESTART IDENTITY has the sequences begin anew from which the tables draw."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from ..catalog import model
+from ..catalog.model import Table
+from ..errors import Error
+from ..executor.context import Context
+from ..executor.dml import changes
+from ..gateway.gateway import Gateway
+from ..gateway.results.result import Result
+from ..parser.statement import Statement
+from ..parser.table_lists import restarts_identity
+from ..parser.words import Words
+from ..types import Parameters, quote_identifier
+from .ddl.definitions import changing_definitions
+
+
+def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run it. In a transaction the sequences begin anew for its next statement, and ROLLBACK undoes that."""
+    if not restarts_identity(statement.text):
+        return changes.change(context, statement, parameters)
+    from ..executor.dml.dml import truncated_tables  # Late: it needs the planner.
+
+    gateway = context.gateway
+    tables = truncated_tables(gateway, statement.text)
+    if context.connections.transactions.explicit is None:
+        result = changes.change(context, statement, parameters)
+        with gateway.write_lock, suppress(Error):  # One that cannot begin anew now goes on, which is a gap.
+            _restart_identity(context, tables)
+        return result
+    with gateway.write_lock:
+        sequences = restarted_sequences(gateway, tables)
+    if sequences:  # First: rows that a transaction has deleted before a definition would have to be copied.
+        with changing_definitions(
+            context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
+        ):
+            _restart_identity(context, tables)
+    return changes.change(context, statement, parameters)
+
+
+def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
+    """Have the sequences begin anew from which these tables draw. The caller holds the write lock."""
+    from .ddl.sequence_options import change_options
+
+    gateway = context.gateway
+    for sequence in restarted_sequences(gateway, tables):
+        change_options(gateway, context.connections, sequence, Words("RESTART", ""))
+
+
+def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
+    """Those from which the tables draw, but for one that another table owns: that has rows with its values."""
+    from .ddl.sequences import drawn_by
+
+    owners = {None, *(table.key for table in tables)}
+    return [sequence for sequence in drawn_by(gateway, tables) if sequence.owner in owners]

@@ -1,0 +1,181 @@
+"""Statements that concern the gateway: settings, lists, files, prepared statements, checkpoints."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from ..admin.system_tables.population import fill_list, fill_system_tables
+from ..errors import Notice, ProgrammingError
+from ..executor.context import Context
+from ..executor.queries.memory import room_for
+from ..executor.queries.row_numbers import with_rowids
+from ..executor.settings import paths, profiling
+from ..gateway.composed import Composed, execute
+from ..gateway.home import HOME
+from ..gateway.results.result import Result, columns_of
+from ..parser.classify import OF_THE_MOMENT, StatementKind
+from ..parser.copy_to import parse_copy_to
+from ..parser.lexer import significant
+from ..parser.names import name_at
+from ..parser.show import parse_shown_list
+from ..parser.statement import Statement
+from ..parser.words import Words
+from ..storage import duck
+from ..transactions.compaction.service import Compactor, Request
+from ..types import Parameters
+
+_VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
+
+
+def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """A statement that concerns the gateway alone, such as COPY … TO, EXECUTE or ATTACH."""
+    sql = statement.text
+    fill_system_tables(context.gateway, sql)
+    if statement.kind is StatementKind.ATTACHMENT:
+        paths.check_is_not_current(context, significant(sql))
+        context.gateway.has_foreign_functions = True
+    if statement.kind is StatementKind.COPY_TO:
+        from .files.parquet_output import copy_exactly  # Late: most sessions write no files.
+
+        sql = with_rowids(context, sql)
+        parts = parse_copy_to(sql)
+        with room_for(context.gateway, context.connections, "" if parts is None else parts.query, parameters):
+            return copy_exactly(
+                context, sql, parameters, lambda text, used: _run(context, statement.in_words(text), used)
+            )
+    return _run(context, statement, parameters)
+
+
+def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    connection = duck.execute(context.connections.gateway, statement.text, parameters)
+    columns = columns_of(connection)
+    tag = statement.text.split(None, 1)[0].upper()
+    if [column.name for column in columns] == ["Success"]:
+        return Result((), tag)
+    if statement.kind is StatementKind.COPY_TO and [column.name for column in columns] == ["Count"]:
+        count = duck.guarded(connection.fetchall)[0][0]
+        return Result((), f"COPY {count}", rowcount=count)
+    return Result(columns, tag, source=connection)
+
+
+def show_catalog(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """`SHOW SHARDS WHERE …` is a query on `duckraft.shards`."""
+    shown = parse_shown_list(statement)
+    name, start = shown.name, shown.rest_start
+    gateway = context.gateway
+    if shown.table and gateway.find_listed(shown.table) is None:
+        raise ProgrammingError(
+            f'''sharded table "{".".join(shown.table)}" does not exist''',
+            sqlstate="42P01",
+            hint="Use SHOW TABLES to list the tables.",
+            position=shown.table_start + 1,
+        )
+    query = Composed(((f"FROM {shown.relation}", None), (statement.text[start:], start)))
+    if name not in OF_THE_MOMENT:
+        fill_system_tables(context.gateway, f"duckraft.{name} {statement.text[start:]}")
+        connection = execute(context.connections.gateway, query, parameters)
+        return Result(columns_of(connection), "SHOW", source=connection)
+    # On a connection of its own: the session's may look at the database as it was when its transaction began.
+    fill_list(context.gateway, name)
+    with context.connections.reader(None) as connection:
+        execute(connection, query, parameters)
+        columns = columns_of(connection)
+        rows = duck.guarded(connection.fetchall)
+    return Result(columns, "SHOW", rows=rows, rowcount=len(rows))
+
+
+def prepared(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """PREPARE, EXECUTE, DEALLOCATE."""
+    sql = statement.text
+    from ..executor import prepared_statements as family
+
+    verb = significant(sql)[0].upper
+    if verb == "EXECUTE":
+        return family.run_prepared(context, sql, parameters)
+    return family.prepare(context, sql) if verb == "PREPARE" else family.deallocate(context, sql)
+
+
+def is_full_checkpoint(sql: str) -> bool:
+    """Whether a statement is a checkpoint of this database, rather than of an attached one."""
+    lexemes = significant(sql) if "checkpoint" in sql.lower() else []
+    match [(lexeme.string or lexeme.identifier).lower() for lexeme in lexemes]:
+        case (
+            ["checkpoint", *name]
+            | ["force", "checkpoint", *name]
+            | ["call", "checkpoint" | "force_checkpoint", "(", *name, ")"]
+        ):
+            return name in ([], [HOME])
+    return False
+
+
+def is_full_vacuum(sql: str) -> bool:
+    """Return whether a statement is a VACUUM that names no table."""
+    words = [lexeme.upper for lexeme in significant(sql)] if "vacuum" in sql.lower() else []
+    return words[:1] == ["VACUUM"] and _VERBS.issuperset(words)
+
+
+def checkpoint(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
+    lexemes = significant(statement.text)
+    verb = lexemes[0].upper
+    if verb == "OPTIMIZE":
+        return _optimize(context, statement.text)
+    if is_full_checkpoint(statement.text):
+        context.gateway.transactions.checkpoint()
+        return Result((), "CHECKPOINT")
+    if "CHECKPOINT" in (lexeme.upper for lexeme in lexemes[:2]):
+        return gateway_statement(context, statement, parameters)
+    at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper not in _VERBS), len(lexemes))
+    found = name_at(lexemes, at)
+    table = context.gateway.find_table(found[0]) if found is not None else None
+    if table is None:
+        result = gateway_statement(context, statement, parameters)
+        if is_full_vacuum(statement.text):
+            _compact(context, context.gateway.catalog.tables.keys())
+        return result
+    with context.gateway.write_lock:
+        for number in table.homes:
+            duck.execute(context.connections.shard(number), statement.text, parameters)
+    if verb == "VACUUM":
+        _compact(context, {table.key})
+    return Result((), verb)
+
+
+def _optimize(context: Context, sql: str) -> Result:
+    words = Words(sql, "OPTIMIZE TABLE name")
+    words.expect("OPTIMIZE", "TABLE")
+    position, name = words.position, words.qualified_name()
+    words.finish()
+    if (table := context.gateway.find_table(name)) is None:
+        raise ProgrammingError(
+            f"""table "{".".join(name)}" does not exist""",
+            sqlstate="42P01",
+            hint="Views, temporary and attached tables cannot be optimized.",
+            position=position,
+        )
+    _compact(context, {table.key}, "OPTIMIZE")
+    return Result((), "OPTIMIZE")
+
+
+def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = "VACUUM") -> None:
+    if context.connections.transactions.has_looked:
+        reasons = ["The session's own transaction has already read or written."]
+    else:
+        with context.connections.reporting_progress() as report:
+            reasons = context.gateway.shared(Compactor).vacuum(Request(tables, verb == "OPTIMIZE", report))
+    for reason in reasons:
+        context.notices.append(
+            Notice(f"{verb} has skipped some rows", "01000", detail=reason, severity="WARNING")
+        )
+
+
+def called(context: Context, sql: str) -> Result | None:
+    """A CALL that concerns more than the gateway's own memory; None for every other statement."""
+    lexemes = significant(sql) if sql.lstrip()[:5].lower() == "call " else []
+    name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
+    if name in ("enable_profiling", "disable_profiling"):
+        return profiling.call(context, sql, lexemes)
+    if name and is_full_checkpoint(sql):
+        context.gateway.transactions.checkpoint()
+        return Result((), "CALL")
+    return None

@@ -1,0 +1,261 @@
+"""What changes a key space, as bytes that can lie in a log, and the results, as bytes that can be kept for a retry.
+
+The form is JSON, an array with its kind first; bytes stand in it as text of the code points 0 to 255.
+Promises: what was encoded is decoded to an equal value, and encoded to the same bytes by every process.
+Leaves to others: what a command does (`keyspace.py`), and checking what a user asks for (`store.py`): whatever is in a
+log has passed that.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any, TypeVar
+
+from ...errors import InternalError
+from ...lazy import dataclass
+from .store import (
+    Aspect,
+    Compare,
+    Delete,
+    Get,
+    KeyValue,
+    Operation,
+    Outcome,
+    Put,
+    Relation,
+    Response,
+    Transaction,
+    lease_is_over,
+)
+
+FORMAT = 1
+"""A replica that meets a newer one stops: it cannot know what the others did with it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """Do a transaction. The result is its Outcome, or Refused."""
+
+    transaction: Transaction
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """Make a lease. The result is a Number: its own."""
+
+    ttl_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class KeepAlive:
+    """Have a lease live for its whole time. The result is a Number, or Refused."""
+
+    lease: int
+
+
+@dataclass(frozen=True, slots=True)
+class Revoke:
+    """End a lease. The result is a Number: 1, or 0 if it was over."""
+
+    lease: int
+
+
+@dataclass(frozen=True, slots=True)
+class Tick:
+    """Let time pass, as `keeper` measured it. See `leases.py`. The result is a Number: the clock after it, in ms."""
+
+    keeper: int
+    number: int
+    elapsed_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class OpenSession:
+    """Make room for the results of one client's commands. The result is a Number: the session's."""
+
+
+Action = Commit | Grant | KeepAlive | Revoke | Tick | OpenSession
+
+
+@dataclass(frozen=True, slots=True)
+class Retry:
+    """What makes a command harmless to send again. See `sessions.py`.
+
+    sequence: of the command in its session. done_below: the client has the results of all lower sequences.
+    """
+
+    session: int
+    sequence: int
+    done_below: int
+
+
+@dataclass(frozen=True, slots=True)
+class Number:
+    """The result of an action that has one number to tell."""
+
+    value: int
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """The result of an action that did nothing, since what it needs is not there. lease, session: the one missing."""
+
+    lease: int = 0
+    session: int = 0
+
+
+Result = Outcome | Number | Refused
+
+
+def encode_command(action: Action, retry: Retry | None = None) -> bytes:
+    """A command as bytes."""
+    guard = None if retry is None else [retry.session, retry.sequence, retry.done_below]
+    return dump([FORMAT, guard, _action_fields(action)])
+
+
+def decode_command(data: bytes) -> tuple[Action, Retry | None]:
+    """What `encode_command` was given. Raises InternalError for anything else."""
+    try:
+        version, guard, fields = json.loads(data)
+        if version != FORMAT:
+            raise ValueError(f"format {version}")
+        return _action(*fields), None if guard is None else Retry(*guard)
+    except (ValueError, TypeError, KeyError) as error:
+        raise InternalError(
+            f"a command of the coordination store cannot be read: {error}",
+            hint="It was written by another version of duckraft. Use that version or a later one.",
+        ) from error
+
+
+def encode_result(result: Result) -> bytes:
+    """A result as bytes."""
+    match result:
+        case Outcome(succeeded, revision, responses):
+            found = [[[entry_fields(entry) for entry in each.entries], each.deleted] for each in responses]
+            return dump(["outcome", succeeded, revision, found])
+        case Number(value):
+            return dump(["number", value])
+        case Refused(lease, session):
+            return dump(["refused", lease, session])
+
+
+def decode_result(data: bytes) -> Result:
+    """What `encode_result` was given."""
+    match json.loads(data):
+        case ["outcome", succeeded, revision, found]:
+            responses = tuple(Response(tuple(map(entry, entries)), deleted) for entries, deleted in found)
+            return Outcome(succeeded, revision, responses)
+        case ["number", value]:
+            return Number(value)
+        case ["refused", lease, session]:
+            return Refused(lease, session)
+        case other:
+            raise InternalError(f"a result of the coordination store cannot be read: {other}")
+
+
+_Told = TypeVar("_Told", bound=Outcome | Number)
+
+
+def told(result: Result, kind: type[_Told]) -> _Told:
+    """The result, which is of this kind. Raises LeaseExpiredError if the lease was missing."""
+    if isinstance(result, Refused) and result.lease:
+        raise lease_is_over(result.lease)
+    if not isinstance(result, kind):
+        raise InternalError(f"expected a command result of type {kind.__name__}, got {result}")
+    return result
+
+
+def dump(value: object) -> bytes:
+    """JSON without spaces."""
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
+
+
+def text(data: bytes) -> str:
+    """Bytes as JSON can hold them."""
+    return data.decode("latin-1")
+
+
+def untext(data: str) -> bytes:
+    """The bytes that `text` was given."""
+    return data.encode("latin-1")
+
+
+def entry_fields(entry: KeyValue) -> list[object]:
+    """A key as JSON can hold it."""
+    return [
+        text(entry.key),
+        text(entry.value),
+        entry.create_revision,
+        entry.mod_revision,
+        entry.version,
+        entry.lease,
+    ]
+
+
+def entry(fields: Sequence[Any]) -> KeyValue:
+    """The key that `entry_fields` was given."""
+    key, value, *numbers = fields
+    return KeyValue(untext(key), untext(value), *numbers)
+
+
+def _action_fields(action: Action) -> list[object]:
+    match action:
+        case Commit(transaction):
+            compare = [_compare_fields(each) for each in transaction.compare]
+            branches = ([*map(_operation_fields, each)] for each in (transaction.then, transaction.otherwise))
+            return ["commit", compare, *branches]
+        case Grant(ttl_ms):
+            return ["grant", ttl_ms]
+        case KeepAlive(lease):
+            return ["keep-alive", lease]
+        case Revoke(lease):
+            return ["revoke", lease]
+        case Tick(keeper, number, elapsed_ms):
+            return ["tick", keeper, number, elapsed_ms]
+        case OpenSession():
+            return ["open-session"]
+
+
+def _action(kind: str, *fields: Any) -> Action:
+    if kind == "commit":
+        compare, then, otherwise = fields
+        return Commit(
+            Transaction(
+                tuple(_compare(*each) for each in compare),
+                tuple(_operation(*each) for each in then),
+                tuple(_operation(*each) for each in otherwise),
+            )
+        )
+    numbers = {"grant": Grant, "keep-alive": KeepAlive, "revoke": Revoke, "tick": Tick}
+    return OpenSession() if kind == "open-session" else numbers[kind](*fields)
+
+
+def _compare_fields(compare: Compare) -> list[object]:
+    operand = compare.operand
+    shown = text(operand) if isinstance(operand, bytes) else operand
+    return [text(compare.key), compare.aspect.value, compare.relation.value, shown]
+
+
+def _compare(key: str, aspect: str, relation: str, operand: int | str) -> Compare:
+    wanted = untext(operand) if isinstance(operand, str) else operand
+    return Compare(untext(key), Aspect(aspect), Relation(relation), wanted)
+
+
+def _operation_fields(operation: Operation) -> list[object]:
+    match operation:
+        case Put(key, value, lease):
+            return ["put", text(key), text(value), lease]
+        case Delete(key, prefix):
+            return ["delete", text(key), prefix]
+        case Get(key, prefix):
+            return ["get", text(key), prefix]
+
+
+def _operation(kind: str, key: str, *fields: Any) -> Operation:
+    if kind == "put":
+        value, lease = fields
+        return Put(untext(key), untext(value), lease)
+    (prefix,) = fields
+    reading_or_deleting: dict[str, type[Get | Delete]] = {"delete": Delete, "get": Get}
+    return reading_or_deleting[kind](untext(key), prefix)

@@ -1,0 +1,144 @@
+"""A store that is elsewhere, and a copy of its keys in a file here: what a node goes by while the store is away.
+
+Promises: reads that may be stale are answered from the copy, at once, also by a process that starts without the store.
+The copy is always one that the store had as a whole. A store that has lost the cluster's keys, or was set back to a
+backup of them, does not take it along: they can be put back from it.
+Leaves to others: when that is right to do, which one node must decide that knows the latest.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from base64 import b64decode, b64encode
+from collections.abc import Iterable
+from dataclasses import astuple
+from pathlib import Path
+
+from ...errors import OperationalError
+from ...storage.directory import replace_file
+from .mirror import Mirror
+from .mirror_thread import KeptMirror
+from .ownership import KEY, cluster_of, once_more, times_put_back
+from .store import (
+    OPERATIONS_MAX,
+    TIMEOUT_S,
+    Delete,
+    KeyValue,
+    Lease,
+    Listing,
+    Outcome,
+    Put,
+    Store,
+    Transaction,
+    Watch,
+    absent,
+    unchanged,
+)
+
+log = logging.getLogger("duckraft.coordination")
+
+
+class CopiedStore(Store):
+    """Closes with it the store that it copies. cluster: the id of the one whose keys are copied, and no others."""
+
+    def __init__(self, store: Store, cluster: str, file: Path) -> None:
+        self._store = store
+        self._cluster = cluster
+        self._file = file
+        self._copy = _read(file)
+        self._copying = KeptMirror("store-copy", lambda: Mirror(store, b"", tuple), self._keep)
+
+    def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        if serializable:
+            return next((entry for entry in self._copy if entry.key == key), None)
+        return self._store.get(key, timeout_s=timeout_s)
+
+    def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        if serializable:
+            copy = self._copy
+            revision = max((entry.mod_revision for entry in copy), default=0)
+            return Listing(revision, tuple(entry for entry in copy if entry.key.startswith(prefix)))
+        return self._store.list(prefix, timeout_s=timeout_s)
+
+    def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
+        return self._store.commit(transaction, timeout_s=timeout_s)
+
+    def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
+        return self._store.grant(ttl_s, timeout_s=timeout_s)
+
+    def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        self._store.keep_alive(lease, timeout_s=timeout_s)
+
+    def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        self._store.revoke(lease, timeout_s=timeout_s)
+
+    def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        return self._store.watch(prefix, from_revision)
+
+    def close(self) -> None:
+        self._store.close()
+        self._copying.close()
+
+    def is_whole(self, *, timeout_s: float = TIMEOUT_S) -> bool:
+        """Whether the store has the cluster's keys, and none of them older than the copy. Raises errors.Error."""
+        copy = self._copy  # Before the store is asked: it may be renewed meanwhile.
+        entries = self._store.list(b"", timeout_s=timeout_s).entries
+        return cluster_of(entries) == self._cluster and not _is_older(entries, copy)
+
+    def put_back(self) -> bool:
+        """Give a store that has lost the cluster's keys, or has older ones, those of the copy; whether it had to.
+
+        Keys that end with a lease are left out: whom they belong to puts them again. Raises errors.Error.
+        """
+        copy = self._copy
+        entries = self._store.list(b"").entries
+        owner = next((entry for entry in entries if entry.key == KEY), None)
+        if owner is not None:
+            if cluster_of(entries) != self._cluster or not _is_older(entries, copy):
+                return False
+            # If this node fails now, another one finds that the keys are lost.
+            self._store.commit(Transaction((unchanged(owner),), (Delete(b"", prefix=True),)))
+        puts = [Put(entry.key, entry.value) for entry in copy if not entry.lease and entry.key != KEY]
+        # Until the first key is there, nobody relies on the others.
+        puts += [once_more(entry) for entry in copy if entry.key == KEY]
+        for start in range(0, len(puts), OPERATIONS_MAX):
+            part = tuple(puts[start : start + OPERATIONS_MAX])
+            if not self._store.commit(Transaction((absent(KEY),), part)).succeeded:
+                return False
+        return bool(puts)
+
+    def _keep(self, entries: tuple[KeyValue, ...]) -> None:
+        if cluster_of(entries) != self._cluster or _is_older(entries, self._copy):
+            return
+        self._copy = entries
+        fields = [
+            [b64encode(part).decode() if isinstance(part, bytes) else part for part in astuple(entry)]
+            for entry in entries
+        ]
+        try:
+            replace_file(self._file, json.dumps(fields).encode())
+        except OperationalError as error:
+            log.warning("could not save a copy of the coordination store: %s", error.message)
+
+
+def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
+    """Whether the store was at these keys before it was at those of the copy."""
+    entries = tuple(entries)
+    if times_put_back(entries) != times_put_back(copy):
+        return times_put_back(entries) < times_put_back(copy)
+    known = {entry.key: entry.mod_revision for entry in copy}
+    last = max(known.values(), default=0)
+    # A key that the copy lacks came later, unless it was deleted before the copy was made.
+    return any(entry.mod_revision < known.get(entry.key, last) for entry in entries)
+
+
+def _read(file: Path) -> tuple[KeyValue, ...]:
+    """What was kept; nothing if that cannot be read: it comes anew."""
+    try:
+        return tuple(
+            KeyValue(b64decode(key), b64decode(value), *numbers)
+            for key, value, *numbers in json.loads(file.read_bytes())
+        )
+    except (OSError, ValueError, TypeError):
+        return ()

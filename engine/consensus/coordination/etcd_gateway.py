@@ -1,0 +1,302 @@
+"""Calls to an etcd cluster: its JSON gateway over HTTP/1.1, at whichever of its end points answers.
+
+Promises: a call goes to the end point that answered last. One that cannot be reached, or says that it has no leader, is
+passed over for the next, until one answers or the time is up; sooner if there was no answer for long. A request that
+changes something is sent again only if it is certain that it had no effect; else StoreUnavailableError says that the
+outcome is unknown. Connections are kept and used again, one call at a time on each. Who has to log in does so when
+that is needed.
+Leaves to others: what the calls mean (`etcd.py`).
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import select
+import ssl
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import field
+from typing import Any
+from urllib.parse import urlsplit
+
+from ...errors import InterfaceError, ProgrammingError, StoreUnavailableError
+from ...lazy import dataclass
+from .etcd_answers import Code, RefusedError, Stream, parsed, refusal_in
+
+CONNECT_S = 1.0
+"""How long a connection may take to be made before the next end point is tried."""
+ANSWER_S = 1.5
+"""How long an answer may take before the next end point is asked, where it may be asked."""
+SILENT_S = 3.0
+"""When requests have had no answer for so long, a call asks each end point once, and not until its time is up."""
+_PAUSE_S = 0.05
+"""Between rounds over all end points."""
+
+_BEFORE_PROPOSING = ("no leader", "too many requests", "raft proposal dropped", "not a primary lessor")
+"""What etcd says when a request had no effect, and may do better elsewhere or later."""
+_GAVE_UP = ("context deadline exceeded", "context canceled")
+"""What it says when the time was up, now and then with the code for errors of which nothing is known."""
+_LOGGED_OUT = ("invalid auth token", "revision in header is old", "revision of auth store is old")
+"""What it says to who has to log in again. The request had no effect."""
+
+_NetworkError = (OSError, http.client.HTTPException)
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """Who uses an etcd that asks for that."""
+
+    user: str
+    password: str = field(repr=False)
+
+
+class _NoAnswerError(Exception):
+    """An end point could not serve a request. sent: the request may have an effect all the same."""
+
+    def __init__(self, reason: str, *, sent: bool) -> None:
+        super().__init__(reason)
+        self.sent = sent
+
+
+@dataclass(slots=True)
+class _EndPoint:
+    url: str
+    idle: list[http.client.HTTPConnection] = field(default_factory=list)
+
+
+class Gateway:
+    """The end points of one etcd cluster."""
+
+    def __init__(
+        self, end_points: Sequence[str], tls: ssl.SSLContext | None = None, login: Login | None = None
+    ) -> None:
+        """end_points: `http://host:port` or `https://…`. tls: for the latter, if not the system's defaults.
+
+        Raises ProgrammingError for what is no such URL.
+        """
+        if not end_points:
+            raise ProgrammingError("at least one etcd endpoint is required")
+        for url in end_points:
+            check_url(url)
+        self._end_points = [_EndPoint(url) for url in end_points]
+        self._tls = tls
+        self._login = login
+        self._token = ""
+        self._silent_from_s: float | None = None
+        self._lock = threading.Lock()
+        self._preferred = 0
+        self._closed = False
+
+    def call(self, path: str, body: Mapping[str, Any], *, repeatable: bool, timeout_s: float) -> Any:
+        """The JSON that etcd answers. repeatable: doing it twice does no harm.
+
+        Raises StoreUnavailableError; RefusedError if etcd would refuse it anywhere.
+        """
+        deadline = time.monotonic() + timeout_s
+        reason = "timed out before the first attempt"
+        tried = 0
+        while (remaining_s := deadline - time.monotonic()) > 0:
+            end_point = self._best()
+            answer_s = min(remaining_s, ANSWER_S) if repeatable else remaining_s
+            try:
+                return self._ask(end_point, path, body, answer_s)
+            except _NoAnswerError as error:
+                reason = f"{end_point.url}: {error}"
+                self._pass_over(end_point)
+                silent_from_s = self._silent_from_s = self._silent_from_s or time.monotonic()
+                if error.sent and not repeatable:
+                    raise self._unavailable(reason, outcome_known=False) from None
+            tried += 1
+            if tried % len(self._end_points) == 0:
+                time.sleep(min(_PAUSE_S, max(0.0, deadline - time.monotonic())))
+                if time.monotonic() - silent_from_s > SILENT_S:
+                    break
+        raise self._unavailable(reason)
+
+    def answers(self, url: str) -> bool:
+        """Whether an end point does, and has a leader."""
+        with self._lock:
+            end_point = next(each for each in self._end_points if each.url == url)
+        try:
+            self._ask(end_point, "/v3/kv/range", {"key": "AA=="}, ANSWER_S)  # A read that needs a quorum.
+        except _NoAnswerError:
+            return False
+        except RefusedError:
+            pass  # That is an answer, too.
+        return True
+
+    def stream(self, path: str, body: Mapping[str, Any], begin_s: float) -> Stream:
+        """The lines of JSON that one end point answers, as they come. begin_s: how long the first may take.
+
+        The next stream goes to the next end point. Raises OSError or HTTPException, RefusedError.
+        """
+        end_point = self._best()
+        self._pass_over(end_point)
+        token = self._token
+        if self._login is not None and not token:
+            try:
+                token = self._log_in(end_point, self._login, begin_s)
+            except _NoAnswerError as error:
+                raise ConnectionError(str(error)) from None
+        connection = self._new_connection(end_point, CONNECT_S)
+        return Stream(end_point.url, connection, path, body, _authorization(token), begin_s)
+
+    def log_out(self) -> bool:
+        """Log in anew before the next request: a stream was refused. Whether that may help."""
+        token, self._token = self._token, ""
+        return bool(token)
+
+    def close(self) -> None:
+        """Close the connections that are idle; calls raise InterfaceError from now on."""
+        with self._lock:
+            self._closed = True
+            idle = [connection for each in self._end_points for connection in each.idle]
+            for each in self._end_points:
+                each.idle.clear()
+        for connection in idle:
+            connection.close()
+
+    def _best(self) -> _EndPoint:
+        with self._lock:
+            if self._closed:
+                raise InterfaceError("the coordination store is closed")
+            return self._end_points[self._preferred]
+
+    def _pass_over(self, end_point: _EndPoint) -> None:
+        """Prefer the next one, unless somebody else has done so already."""
+        with self._lock:
+            if self._end_points[self._preferred] is end_point:
+                self._preferred = (self._preferred + 1) % len(self._end_points)
+
+    def _ask(self, end_point: _EndPoint, path: str, body: Mapping[str, Any], timeout_s: float) -> Any:
+        """What an end point answers, to who has logged in if that is needed."""
+        token = self._token  # As it is now: other threads log in, too.
+        if self._login is None or token:
+            try:
+                return self._attempt(end_point, path, body, timeout_s, token)
+            except RefusedError as error:
+                if self._login is None or not any(message in error.message for message in _LOGGED_OUT):
+                    raise
+        return self._attempt(
+            end_point, path, body, timeout_s, self._log_in(end_point, self._login, timeout_s)
+        )
+
+    def _log_in(self, end_point: _EndPoint, login: Login, timeout_s: float) -> str:
+        """The token of a new login."""
+        body = {"name": login.user, "password": login.password}
+        try:
+            token = str(self._attempt(end_point, "/v3/auth/authenticate", body, timeout_s)["token"])
+        except _NoAnswerError as error:
+            raise _NoAnswerError(str(error), sent=False) from None  # What is asked for was not.
+        self._token = token
+        return token
+
+    def _attempt(
+        self, end_point: _EndPoint, path: str, body: Mapping[str, Any], timeout_s: float, token: str = ""
+    ) -> Any:
+        try:
+            connection = self._connect(end_point, min(timeout_s, CONNECT_S))
+        except _NetworkError as error:
+            raise _NoAnswerError(str(error), sent=False) from None
+        try:
+            return self._exchange(end_point, connection, path, body, timeout_s, token)
+        except _NetworkError as error:
+            raise _NoAnswerError(str(error) or type(error).__name__, sent=True) from None
+        except RefusedError as refused:
+            if any(message in refused.message for message in _BEFORE_PROPOSING):
+                raise _NoAnswerError(refused.message, sent=False) from None
+            if refused.code in {Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED} or refused.message in _GAVE_UP:
+                raise _NoAnswerError(refused.message, sent=True) from None
+            raise
+
+    def _connect(self, end_point: _EndPoint, timeout_s: float) -> http.client.HTTPConnection:
+        """A connection that is open, as far as can be known."""
+        while True:
+            with self._lock:
+                connection = end_point.idle.pop() if end_point.idle else None
+            if connection is None:
+                return self._new_connection(end_point, timeout_s)
+            if _is_silent(connection):
+                return connection
+            connection.close()
+
+    def _new_connection(self, end_point: _EndPoint, timeout_s: float) -> http.client.HTTPConnection:
+        address = urlsplit(end_point.url)
+        host = address.hostname or ""
+        connection: http.client.HTTPConnection
+        if address.scheme == "https":
+            connection = http.client.HTTPSConnection(host, address.port, timeout=timeout_s, context=self._tls)
+        else:
+            connection = http.client.HTTPConnection(host, address.port, timeout=timeout_s)
+        try:
+            connection.connect()
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _exchange(
+        self,
+        end_point: _EndPoint,
+        connection: http.client.HTTPConnection,
+        path: str,
+        body: Mapping[str, Any],
+        timeout_s: float,
+        token: str,
+    ) -> Any:
+        try:
+            connection.sock.settimeout(timeout_s)
+            # etcd gives up in time, too.
+            headers = {"Grpc-Timeout": f"{max(1, int(timeout_s * 1000))}m", **_authorization(token)}
+            connection.request("POST", path, json.dumps(body).encode(), headers)
+            response = connection.getresponse()
+            answer = parsed(response.read())
+        except BaseException:
+            connection.close()
+            raise
+        with self._lock:
+            keep = not (response.will_close or self._closed)
+            if keep:
+                end_point.idle.append(connection)
+        if not keep:
+            connection.close()
+        if response.status != http.HTTPStatus.OK or "error" in answer:
+            raise refusal_in(answer)
+        self._silent_from_s = None
+        return answer
+
+    def _unavailable(self, reason: str, *, outcome_known: bool = True) -> StoreUnavailableError:
+        return StoreUnavailableError(
+            "etcd cannot be reached, or has no quorum"
+            if outcome_known
+            else "etcd did not respond to a write; its outcome is unknown",
+            detail=reason,
+            hint=f"Endpoints: {', '.join(each.url for each in self._end_points)}.",
+            sqlstate=None if outcome_known else "40003",
+            retryable=outcome_known,
+            outcome_known=outcome_known,
+        )
+
+
+def check_url(url: str) -> None:
+    """Raise ProgrammingError unless etcd could be there."""
+    try:
+        address = urlsplit(url)
+        good = address.scheme in {"http", "https"} and address.hostname and address.port
+    except ValueError:
+        good = False
+    if not good:
+        raise ProgrammingError(f'invalid etcd endpoint "{url}"', hint="Use the form http://HOST:PORT.")
+
+
+def _authorization(token: str) -> dict[str, str]:
+    return {"Authorization": token} if token else {}
+
+
+def _is_silent(connection: http.client.HTTPConnection) -> bool:
+    """Whether an idle connection is still open: one that has anything to say now says that it is closed."""
+    waiting = select.poll()
+    waiting.register(connection.sock, select.POLLIN)
+    return not waiting.poll(0)

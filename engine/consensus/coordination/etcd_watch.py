@@ -1,0 +1,247 @@
+"""Watches of an etcd: each a stream of what changes, read ahead by a thread of its own.
+
+A stream stays open for as long as its end point answers, however little changes: etcd would read all that others have
+changed since the last change here to begin a new one. It tells now and then how far it has come, and the next stream
+begins there.
+Promises: a watch goes on at another end point when its own is gone, stands still or has no leader. Why etcd refuses one
+is in the log; it is asked again ever more seldom.
+Leaves to others: HTTP (`etcd_gateway.py`), what to do when etcd has forgotten the changes to come next (`mirror.py`).
+"""
+
+from __future__ import annotations
+
+import http.client
+import logging
+import threading
+import time
+import weakref
+from base64 import b64decode
+from collections import deque
+from collections.abc import Mapping
+from itertools import groupby
+from typing import Any
+
+from ...errors import CompactedError, Error, InterfaceError
+from ...threads import start_thread
+from .etcd_answers import RefusedError, Stream
+from .etcd_gateway import Gateway
+from .store import Change, Event, KeyValue, Watch
+
+QUIET_S = 5.0
+"""After this long without a word of a watch, its end point is asked whether it stands still."""
+_BEGIN_S = 5.0
+"""How long the first word may take."""
+_AHEAD = 1024
+"""How many changes a watch reads ahead of who polls."""
+_PAUSE_S = 0.1
+"""Between attempts to watch."""
+_REFUSED_S, _REFUSED_MAX_S = 1.0, 30.0
+"""The same if etcd refuses this client, at first and in the end: to look at a password costs it much."""
+
+log = logging.getLogger("duckraft.coordination")
+
+
+class Watches:
+    """Those of one store, and a thread that ends the streams of end points that answer no more."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._watches: weakref.WeakSet[EtcdWatch] = weakref.WeakSet()
+        self._closing = threading.Event()
+        self._lock = threading.Lock()
+        self._thread: threading.Thread | None = None
+
+    def begin(self, namespace: bytes, key_range: Mapping[str, Any], from_revision: int) -> EtcdWatch:
+        """A new one."""
+        watch = EtcdWatch(self._gateway, namespace, key_range, from_revision)
+        with self._lock:
+            self._watches.add(watch)
+            if self._thread is None:
+                self._thread = start_thread(self._look, name="duckraft-etcd-quiet", daemon=True)
+        return watch
+
+    def close(self) -> None:
+        """End all. Closing twice is fine."""
+        self._closing.set()
+        for watch in self._all():
+            watch.close()
+
+    def _all(self) -> list[EtcdWatch]:
+        with self._lock:
+            return list(self._watches)
+
+    def _look(self) -> None:
+        while not self._closing.wait(QUIET_S):
+            answers: dict[str, bool] = {}
+            for stream in [watch.stream for watch in self._all()]:
+                if stream is None or time.monotonic() - stream.heard_s < QUIET_S:
+                    continue
+                if stream.url not in answers:
+                    answers[stream.url] = self._gateway.answers(stream.url)
+                if not answers[stream.url]:
+                    stream.close()
+
+
+class EtcdWatch(Watch):
+    """A watch with a thread that reads ahead, since a read of a stream cannot be given up and gone on with.
+
+    stream: the one that is being read.
+    """
+
+    def __init__(
+        self, gateway: Gateway, namespace: bytes, key_range: Mapping[str, Any], from_revision: int
+    ) -> None:
+        self._gateway = gateway
+        self._namespace = namespace
+        self._range = key_range
+        self._next = from_revision
+        self._seen = 0
+        """The highest revision of etcd that it was told: a lower one later means that some are gone."""
+        self._changed = threading.Condition()
+        self._read: deque[Change] = deque()
+        self._error: Error | None = None
+        self.stream: Stream | None = None
+        self._refused_s = 0.0
+        """How long it has waited since etcd refused it; 0 if it did not."""
+        self._refusal = ""
+        """The reason that was told last."""
+        self._closed = False
+        # A daemon: a program that forgets to close a watch ends all the same.
+        start_thread(self._follow, name="duckraft-etcd-watch", daemon=True)
+
+    def poll(self, timeout_s: float) -> Change | None:
+        deadline = time.monotonic() + timeout_s
+        with self._changed:
+            while not (self._read or self._error or self._closed):
+                remaining_s = deadline - time.monotonic()
+                if remaining_s <= 0:
+                    return None
+                self._changed.wait(remaining_s)
+            if self._closed:
+                return None
+            if self._read:
+                self._changed.notify_all()
+                return self._read.popleft()
+            assert self._error is not None
+            raise self._error
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+            if self.stream is not None:
+                self.stream.close()
+
+    def _follow(self) -> None:
+        while not (self._closed or self._error):
+            wanted = {**self._range, "start_revision": self._next, "progress_notify": True}
+            try:
+                stream = self._gateway.stream("/v3/watch", {"create_request": wanted}, _BEGIN_S)
+            except (OSError, http.client.HTTPException):
+                self._pause()
+                continue
+            except RefusedError as error:
+                self._refused(error.message)
+                continue
+            except InterfaceError:
+                return  # The store was closed.
+            try:
+                self._take_all(stream)
+            except (OSError, http.client.HTTPException, RefusedError):
+                self._pause()
+            finally:
+                self._release(stream)
+
+    def _take_all(self, stream: Stream) -> None:
+        with self._changed:
+            self.stream = stream
+            if self._closed:
+                return
+        for result in stream:
+            if result.get("canceled"):
+                self._cancelled(result)
+                return
+            if result.get("created") and revision_of(result) < self._seen:
+                self._fail(
+                    f"etcd went back from revision {self._seen} to {revision_of(result)}: it has lost data, "
+                    "or this member is lagging"
+                )
+                return
+            self._seen = max(self._seen, revision_of(result))
+            if result.get("created"):
+                self._refused_s, self._refusal = 0.0, ""
+            elif not result.get("events"):
+                # All up to this revision was told, whatever others have changed since the last change here.
+                self._next = max(self._next, revision_of(result) + 1)
+            for change in _changes(result, self._namespace):
+                self._take(change)
+
+    def _take(self, change: Change) -> None:
+        with self._changed:
+            while len(self._read) >= _AHEAD and not self._closed:
+                self._changed.wait()
+            self._read.append(change)
+            self._next = change.revision + 1
+            self._changed.notify_all()
+
+    def _cancelled(self, result: Mapping[str, Any]) -> None:
+        if int(result.get("compact_revision", 0)):
+            self._fail(
+                f"cannot watch from revision {self._next}: etcd has compacted up to "
+                f"{result['compact_revision']}"
+            )
+        else:
+            self._refused(result.get("cancel_reason", "no reason was given"))
+
+    def _refused(self, why: str) -> None:
+        """Say why etcd refuses this, and wait before it is asked again. A new login may be all that is needed."""
+        if self._gateway.log_out() and not self._refused_s:
+            self._refused_s = _PAUSE_S
+        else:
+            self._refused_s = min(max(_REFUSED_S, 2 * self._refused_s), _REFUSED_MAX_S)
+            if why != self._refusal:
+                self._refusal = why
+                log.warning("etcd rejected the watch, will retry: %s", why)
+        self._pause(self._refused_s)
+
+    def _fail(self, why: str) -> None:
+        with self._changed:
+            self._error = CompactedError(why, hint="List the keys, then watch from the revision after that.")
+            self._changed.notify_all()
+
+    def _release(self, stream: Stream) -> None:
+        with self._changed:
+            self.stream = None
+        stream.release()
+
+    def _pause(self, pause_s: float = _PAUSE_S) -> None:
+        with self._changed:
+            if not self._closed:
+                self._changed.wait(pause_s)
+
+
+def _changes(result: Mapping[str, Any], namespace: bytes) -> list[Change]:
+    """What one message of a watch tells. It has all events of each of its revisions."""
+    events = [
+        Event(entry_of(each["kv"], namespace), deleted=each.get("type") == "DELETE")
+        for each in result.get("events", ())
+    ]
+    by_revision = groupby(events, lambda event: event.entry.mod_revision)
+    return [Change(revision, tuple(together)) for revision, together in by_revision]
+
+
+def entry_of(fields: Mapping[str, Any], namespace: bytes) -> KeyValue:
+    """A key of etcd. Its JSON leaves out what is 0 or empty, and has 64-bit numbers as texts."""
+    return KeyValue(
+        b64decode(fields["key"]).removeprefix(namespace),
+        b64decode(fields.get("value", "")),
+        int(fields.get("create_revision", 0)),
+        int(fields.get("mod_revision", 0)),
+        int(fields.get("version", 0)),
+        int(fields.get("lease", 0)),
+    )
+
+
+def revision_of(answer: Mapping[str, Any]) -> int:
+    """Where etcd was when it answered."""
+    return int(answer["header"]["revision"])

@@ -1,0 +1,226 @@
+"""The groups of nodes that keep shards: which there are, on which nodes, and where these listen.
+
+Each group is a cluster of its own, whose nodes run on nodes of this one.
+Promises: a name belongs to one group at a time. What a node has of a group stays noted until it says that it is gone,
+also behind the end of the group; an id is never given again.
+Leaves to others: running the nodes (`duckraft.proxy.node.groups`), what is in the shards.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import field, replace
+from itertools import count
+
+from ...errors import ProgrammingError
+from ...lazy import dataclass
+from .group_placement import new_groups
+from .mirror import Mirror
+from .store import (
+    TIMEOUT_S,
+    Aspect,
+    Compare,
+    Delete,
+    KeyValue,
+    Operation,
+    Put,
+    Relation,
+    Store,
+    Transaction,
+    absent,
+    unchanged,
+)
+
+PREFIX = b"groups/"
+_RECORD = PREFIX + b"record/"
+_ADDRESS = PREFIX + b"address/"
+_LEFT = PREFIX + b"left/"
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """A group.
+
+    id: also of its cluster. nodes: of this cluster, by name; the first founds the group's. is_founded: whether it has
+    done so, which happens once. addresses: where the nodes of the group listen for each other, by node. is_formed:
+    whether the cluster has made it by itself.
+    """
+
+    name: str
+    id: str
+    nodes: tuple[str, ...]
+    is_founded: bool = False
+    addresses: Mapping[str, str] = field(default_factory=dict[str, str])
+    is_formed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class KnownGroups:
+    """groups: by name. left: nodes that still have files of a group that they keep no longer, by its id."""
+
+    groups: tuple[Group, ...] = ()
+    left: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
+
+    def find(self, name: str) -> Group | None:
+        """The group of this name, in whatever case."""
+        return next((group for group in self.groups if group.name.lower() == name.lower()), None)
+
+    def free_names(self) -> Iterator[str]:
+        """Names for groups that are made by themselves."""
+        return (name for number in count(1) if self.find(name := f"g{number}") is None)
+
+
+class GroupRecords:
+    """Those in a store. All methods raise StoreUnavailableError."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def create(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> Group:
+        """Note a new group. Raises ProgrammingError (42710) if there is one of this name."""
+        group = Group(name, secrets.token_hex(16), tuple(nodes))
+        creating = Transaction((absent(_key(name)),), (_put(group),))
+        if not self._store.commit(creating, timeout_s=timeout_s).succeeded:
+            raise ProgrammingError(
+                f'replication group "{name}" already exists',
+                sqlstate="42710",
+                hint="SHOW GROUPS lists the groups.",
+            )
+        return group
+
+    def begin_with(self, groups: Sequence[Group], *, timeout_s: float = TIMEOUT_S) -> None:
+        """Note the groups with which a cluster is founded."""
+        self._store.commit(Transaction(then=tuple(map(_put, groups))), timeout_s=timeout_s)
+
+    def form(self, zones: Mapping[str, str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """Note groups for the nodes that keep none, unless they are too few. zones, replicas: as for `new_groups`."""
+        known = self.read(timeout_s=timeout_s)
+        free = [node for node in zones if not any(node in group.nodes for group in known.groups)]
+        if len(free) < replicas:
+            return
+        names = known.free_names()
+        formed = new_groups(free, zones, [group.nodes for group in known.groups], replicas)
+        new = [Group(next(names), secrets.token_hex(16), nodes, is_formed=True) for nodes in formed]
+        conditions = tuple(absent(_key(group.name)) for group in new)
+        self._store.commit(Transaction(conditions, tuple(map(_put, new))), timeout_s=timeout_s)
+
+    def drop(self, name: str, *, timeout_s: float = TIMEOUT_S) -> None:
+        """End a group; its nodes see to what they have of it. Raises ProgrammingError (42704) if there is none."""
+        while True:
+            entry = self._store.get(_key(name), timeout_s=timeout_s)
+            if entry is None:
+                raise no_such_group(name)
+            group = _group(entry)
+            as_before, leaving = self._leave(group, group.nodes, timeout_s)
+            ending = (Delete(entry.key), Delete(_ADDRESS + f"{group.id}/".encode(), prefix=True), leaving)
+            dropping = Transaction((unchanged(entry), as_before), ending)
+            if self._store.commit(dropping, timeout_s=timeout_s).succeeded:
+                return
+
+    def place(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> None:
+        """Have these nodes keep a group, and no others. Raises ProgrammingError (42704) if there is none."""
+        while True:
+            entry = self._store.get(_key(name), timeout_s=timeout_s)
+            if entry is None:
+                raise no_such_group(name)
+            group = _group(entry)
+            gone = [node for node in group.nodes if node not in nodes]
+            as_before, leaving = self._leave(group, gone, timeout_s)
+            changes: list[Operation] = [
+                _put(replace(group, nodes=tuple(nodes))),
+                *(Delete(_ADDRESS + f"{group.id}/{node}".encode()) for node in gone),
+                *([leaving] if gone else []),
+            ]
+            placing = Transaction((unchanged(entry), as_before), tuple(changes))
+            if self._store.commit(placing, timeout_s=timeout_s).succeeded:
+                return
+
+    def _leave(self, group: Group, nodes: Sequence[str], timeout_s: float) -> tuple[Compare, Put]:
+        """What notes that nodes still have files of a group, and the condition that no others were noted meanwhile."""
+        key = _LEFT + group.id.encode()
+        before = self._store.get(key, timeout_s=timeout_s)
+        known = [] if before is None else json.loads(before.value)
+        as_before = absent(key) if before is None else unchanged(before)
+        return as_before, Put(key, json.dumps(sorted({*known, *nodes})).encode())
+
+    def note_founded(self, group: Group, *, timeout_s: float = TIMEOUT_S) -> None:
+        """The first node has founded the group's cluster: from now on, nodes can only join it."""
+        entry = self._store.get(_key(group.name), timeout_s=timeout_s)
+        if entry is not None and (known := _group(entry)).id == group.id:
+            founding = Transaction((unchanged(entry),), (_put(replace(known, is_founded=True)),))
+            self._store.commit(founding, timeout_s=timeout_s)
+
+    def note_address(self, group: Group, node: str, address: str, *, timeout_s: float = TIMEOUT_S) -> None:
+        """Where a node of the group listens from now on, unless the group is no more."""
+        is_there = Compare(_key(group.name), Aspect.VERSION, Relation.GREATER, 0)
+        putting = Put(_ADDRESS + f"{group.id}/{node}".encode(), address.encode())
+        self._store.commit(Transaction((is_there,), (putting,)), timeout_s=timeout_s)
+
+    def forget(self, id: str, node: str, *, timeout_s: float = TIMEOUT_S) -> None:  # noqa: A002
+        """A node has no files any more of a group that it keeps no longer."""
+        key = _LEFT + id.encode()
+        while (entry := self._store.get(key, timeout_s=timeout_s)) is not None:
+            left = [one for one in json.loads(entry.value) if one != node]
+            after: Operation = Put(key, json.dumps(left).encode()) if left else Delete(key)
+            if self._store.commit(Transaction((unchanged(entry),), (after,)), timeout_s=timeout_s).succeeded:
+                return
+
+    def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KnownGroups:
+        """What is noted now."""
+        return _known(self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
+
+    def follow(self) -> Mirror[KnownGroups]:
+        """What is noted, and how that changes from now on."""
+        return Mirror(self._store, PREFIX, _known)
+
+
+def member_name(node: str, number: int) -> str:
+    """What a node is called in the clusters of its groups: another one that gets its name later is not the same."""
+    return f"{node}.{number}"
+
+
+def node_of_member(name: str) -> str:
+    """The node that is called so in a group's cluster."""
+    return name.rpartition(".")[0]
+
+
+def no_such_group(name: str) -> ProgrammingError:
+    """The error for a name that no group has."""
+    return ProgrammingError(
+        f'replication group "{name}" does not exist', sqlstate="42704", hint="SHOW GROUPS lists the groups."
+    )
+
+
+def _key(name: str) -> bytes:
+    return _RECORD + name.lower().encode()
+
+
+def _put(group: Group) -> Put:
+    fields = {"name": group.name, "id": group.id, "nodes": group.nodes, "is_founded": group.is_founded}
+    return Put(_key(group.name), json.dumps(fields | {"is_formed": group.is_formed}).encode())
+
+
+def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
+    told = json.loads(entry.value)
+    is_formed = told.get("is_formed", False)
+    return Group(
+        told["name"], told["id"], tuple(told["nodes"]), told["is_founded"], addresses or {}, is_formed
+    )
+
+
+def _known(entries: Iterable[KeyValue]) -> KnownGroups:
+    records: list[KeyValue] = []
+    addresses: dict[str, dict[str, str]] = {}
+    left: dict[str, tuple[str, ...]] = {}
+    for entry in sorted(entries, key=lambda entry: entry.key):
+        if entry.key.startswith(_RECORD):
+            records.append(entry)
+        elif entry.key.startswith(_ADDRESS):
+            id_, _, node = entry.key.removeprefix(_ADDRESS).decode().partition("/")
+            addresses.setdefault(id_, {})[node] = entry.value.decode()
+        elif entry.key.startswith(_LEFT):
+            left[entry.key.removeprefix(_LEFT).decode()] = tuple(json.loads(entry.value))
+    groups = (_group(record, addresses.get(json.loads(record.value)["id"])) for record in records)
+    return KnownGroups(tuple(groups), left)

@@ -1,0 +1,302 @@
+"""The state behind our own coordination stores: a deterministic machine, commands in, results out.
+
+It is what Raft replicates (`raft_store.py`); `local_store.py` has one for itself.
+
+Promises: the same commands in the same order give the same results, changes and snapshots, byte for byte, on every
+replica: nothing here reads a clock, a random source or the order of a hash table. A restored snapshot goes on exactly
+like the key space that it was taken of. Of the changes, the last HISTORY_CHANGES, or fewer if they are large, can be
+asked for.
+Leaves to others: threads (`watchable_keyspace.py`), telling time (see `leases.py`), durability (`raft/`).
+"""
+
+from __future__ import annotations
+
+import json
+from bisect import bisect_left, insort
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import field
+from typing import TypeVar
+
+from ...errors import CompactedError, InternalError
+from ...lazy import dataclass
+from .commands import (
+    Action,
+    Commit,
+    Grant,
+    KeepAlive,
+    Number,
+    OpenSession,
+    Refused,
+    Result,
+    Revoke,
+    Tick,
+    decode_command,
+    dump,
+    encode_result,
+    entry,
+    entry_fields,
+)
+from .leases import Leases
+from .sessions import Sessions
+from .store import (
+    Aspect,
+    Change,
+    Compare,
+    Delete,
+    Event,
+    Get,
+    KeyValue,
+    Listing,
+    Operation,
+    Outcome,
+    Put,
+    Relation,
+    Response,
+    Transaction,
+    prefix_end,
+)
+
+HISTORY_CHANGES = 4096
+HISTORY_BYTES = 4 * 1024 * 1024
+SNAPSHOT_FORMAT = 1
+
+_Ordered = TypeVar("_Ordered", int, bytes)
+
+
+class KeySpace:
+    """Keys with revisions, leases and sessions. revision: the one before the first change."""
+
+    def __init__(self, revision: int = 0) -> None:
+        self.revision = revision
+        self.compacted = revision
+        """The last revision whose change has been forgotten."""
+        self._entries: dict[bytes, KeyValue] = {}
+        self._order: list[bytes] = []
+        self._history: deque[Change] = deque()
+        self._history_bytes = 0
+        self._leases = Leases()
+        self._sessions = Sessions()
+
+    def apply(self, command: bytes) -> bytes:
+        """Do a command of `commands.py`; its encoded result. Raises InternalError if it cannot be read."""
+        action, retry = decode_command(command)
+        if retry is None:
+            return encode_result(self._do(action))
+        return self._sessions.once(retry, lambda: encode_result(self._do(action)))
+
+    @property
+    def clock_ms(self) -> int:
+        """How much time all ticks have let pass."""
+        return self._leases.clock_ms
+
+    def tick_due_ms(self) -> int | None:
+        """How much time may pass before the leases need a tick; None: there are none."""
+        return self._leases.tick_due_ms()
+
+    def next_end_ms(self) -> int | None:
+        """When by the clock the first lease ends that has an end yet; None: there is none."""
+        return self._leases.next_end_ms()
+
+    def get(self, key: bytes) -> KeyValue | None:
+        """A key, or None."""
+        return self._entries.get(key)
+
+    def list(self, prefix: bytes) -> Listing:
+        """All keys that begin with `prefix`."""
+        return Listing(self.revision, self._under(prefix))
+
+    def changes(self, prefix: bytes, from_revision: int) -> Iterable[Change]:
+        """What happened to keys that begin with `prefix`, at `from_revision` and later. Raises CompactedError."""
+        if from_revision <= self.compacted:
+            raise CompactedError(
+                f"cannot watch from revision {from_revision}: revisions up to {self.compacted} have been "
+                "compacted",
+                hint="List the keys, then watch from the revision after that.",
+            )
+        found = []
+        for change in reversed(self._history):
+            if change.revision < from_revision:
+                break
+            events = tuple(event for event in change.events if event.entry.key.startswith(prefix))
+            if events:
+                found.append(Change(change.revision, events))
+        return reversed(found)
+
+    def snapshot(self) -> bytes:
+        """All of it."""
+        history = [
+            [change.revision, [[event.deleted, entry_fields(event.entry)] for event in change.events]]
+            for change in self._history
+        ]
+        return dump(
+            {
+                "format": SNAPSHOT_FORMAT,
+                "revision": self.revision,
+                "compacted": self.compacted,
+                "entries": [entry_fields(self._entries[key]) for key in self._order],
+                "history": history,
+                "leases": self._leases.fields(),
+                "sessions": self._sessions.fields(),
+            }
+        )
+
+    @classmethod
+    def restore(cls, snapshot: bytes) -> KeySpace:
+        """What a snapshot was taken of. Raises InternalError if it cannot be read."""
+        try:
+            fields = json.loads(snapshot)
+            if fields["format"] != SNAPSHOT_FORMAT:
+                raise ValueError(f"format {fields['format']}")
+            space = cls()
+            for each in map(entry, fields["entries"]):
+                space._entries[each.key] = each
+                space._order.append(each.key)
+            for revision, events in fields["history"]:
+                space._remember(Change(revision, tuple(Event(entry(each), gone) for gone, each in events)))
+            space.revision, space.compacted = fields["revision"], fields["compacted"]
+            leased = ((each.key, each.lease) for each in space._entries.values() if each.lease)
+            space._leases = Leases.from_fields(fields["leases"], leased)
+            space._sessions = Sessions.from_fields(fields["sessions"])
+        except (ValueError, TypeError, KeyError) as error:
+            raise InternalError(
+                f"a snapshot of the coordination store cannot be read: {error}",
+                hint="It was written by another version of duckraft. Use that version or a later one.",
+            ) from error
+        return space
+
+    def _do(self, action: Action) -> Result:
+        match action:
+            case Commit(transaction):
+                return self._commit(transaction)
+            case Grant(ttl_ms):
+                return Number(self._leases.grant(ttl_ms))
+            case KeepAlive(lease):
+                return Number(lease) if self._leases.renew(lease) else Refused(lease=lease)
+            case Revoke(lease):
+                return Number(int(self._end(lease)))
+            case Tick(keeper, number, elapsed_ms):
+                for lease in self._leases.tick(keeper, number, elapsed_ms):
+                    self._end(lease)
+                return Number(self._leases.clock_ms)
+            case OpenSession():
+                return Number(self._sessions.open())
+
+    def _commit(self, transaction: Transaction) -> Outcome | Refused:
+        succeeded = all(self._holds(each) for each in transaction.compare)
+        branch = transaction.then if succeeded else transaction.otherwise
+        for operation in branch:
+            if isinstance(operation, Put) and operation.lease and not self._leases.has(operation.lease):
+                return Refused(lease=operation.lease)
+        change = _Changing(self.revision + 1)
+        responses = tuple(self._operate(operation, change) for operation in branch)
+        self._finish(change)
+        return Outcome(succeeded, self.revision, responses)
+
+    def _holds(self, compare: Compare) -> bool:
+        found = self._entries.get(compare.key)
+        if isinstance(compare.operand, bytes):
+            return found is not None and _related(found.value, compare.relation, compare.operand)
+        return _related(_number(found, compare.aspect), compare.relation, compare.operand)
+
+    def _operate(self, operation: Operation, change: _Changing) -> Response:
+        match operation:
+            case Put(key, value, lease):
+                self._put(key, value, lease, change)
+                return Response()
+            case Delete(key, prefix):
+                found = self._found(key, prefix)
+                self._delete([each.key for each in found], change)
+                return Response(deleted=len(found))
+            case Get(key, prefix):
+                return Response(self._found(key, prefix))
+
+    def _put(self, key: bytes, value: bytes, lease: int, change: _Changing) -> None:
+        old = self._entries.get(key)
+        if old is None:
+            insort(self._order, key)
+            new = KeyValue(key, value, change.revision, change.revision, 1, lease)
+        else:
+            new = KeyValue(key, value, old.create_revision, change.revision, old.version + 1, lease)
+        self._leases.move(key, 0 if old is None else old.lease, lease)
+        self._entries[key] = new
+        change.events.append(Event(new))
+
+    def _delete(self, keys: Iterable[bytes], change: _Changing) -> None:
+        for key in keys:
+            old = self._entries.pop(key)
+            del self._order[bisect_left(self._order, key)]
+            self._leases.move(key, old.lease, 0)
+            change.events.append(Event(KeyValue(key, b"", 0, change.revision, 0), deleted=True))
+
+    def _end(self, lease: int) -> bool:
+        keys = self._leases.end(lease)
+        if keys is None:
+            return False
+        change = _Changing(self.revision + 1)
+        self._delete(keys, change)
+        self._finish(change)
+        return True
+
+    def _finish(self, change: _Changing) -> None:
+        if change.events:
+            self.revision = change.revision
+            self._remember(Change(change.revision, tuple(change.events)))
+
+    def _remember(self, change: Change) -> None:
+        self._history.append(change)
+        self._history_bytes += _size(change)
+        # The last change stays, however large: whoever watches must be able to get it.
+        while len(self._history) > 1 and (
+            len(self._history) > HISTORY_CHANGES or self._history_bytes > HISTORY_BYTES
+        ):
+            oldest = self._history.popleft()
+            self._history_bytes -= _size(oldest)
+            self.compacted = oldest.revision
+
+    def _found(self, key: bytes, prefix: bool) -> tuple[KeyValue, ...]:
+        if prefix:
+            return self._under(key)
+        found = self._entries.get(key)
+        return () if found is None else (found,)
+
+    def _under(self, prefix: bytes) -> tuple[KeyValue, ...]:
+        start, end = bisect_left(self._order, prefix), prefix_end(prefix)
+        stop = len(self._order) if end is None else bisect_left(self._order, end)
+        return tuple(self._entries[key] for key in self._order[start:stop])
+
+
+@dataclass(slots=True)
+class _Changing:
+    """What is changed at a revision to come."""
+
+    revision: int
+    events: list[Event] = field(default_factory=list)
+
+
+def _number(found: KeyValue | None, aspect: Aspect) -> int:
+    if found is None:
+        return 0
+    match aspect:
+        case Aspect.CREATE_REVISION:
+            return found.create_revision
+        case Aspect.MOD_REVISION:
+            return found.mod_revision
+        case _:
+            return found.version
+
+
+def _related(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
+    match relation:
+        case Relation.EQUAL:
+            return left == right
+        case Relation.NOT_EQUAL:
+            return left != right
+        case Relation.LESS:
+            return left < right
+        case Relation.GREATER:
+            return left > right
+
+
+def _size(change: Change) -> int:
+    return sum(len(event.entry.key) + len(event.entry.value) for event in change.events)

@@ -1,0 +1,82 @@
+"""The coordination store of a database that is one process: a key space in memory, gone with the process.
+
+Promises: what `store.py` says but durability. Time is the process's own; leases end when somebody looks.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+
+from ...errors import InterfaceError
+from .command_store import CommandStore, Told
+from .commands import (
+    Action,
+    Tick,
+    decode_result,
+    encode_command,
+    told,
+)
+from .store import (
+    TIMEOUT_S,
+    KeyValue,
+    Listing,
+    Watch,
+    check_key,
+)
+from .watchable_keyspace import WatchableKeySpace
+
+_KEEPER = 1
+
+
+class LocalStore(CommandStore):
+    """A store for the threads of this process.
+
+    clock: seconds that never go back, for tests. revision: the one before the first change.
+    """
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic, *, revision: int = 0) -> None:
+        self._clock = clock
+        self._told_s = clock()
+        """Up to when the key space has been told of time."""
+        self._ticks = 0
+        self._key_space = WatchableKeySpace(self._advance, revision)
+        self._closed = False
+
+    def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        check_key(key)
+        self._advance()
+        return self._key_space.get(key)
+
+    def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        self._advance()
+        return self._key_space.list(prefix)
+
+    def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        self._advance()
+        return self._key_space.watch(prefix, from_revision)
+
+    def close(self) -> None:
+        self._closed = True
+        self._key_space.close()
+
+    def _do(self, action: Action, kind: type[Told], timeout_s: float) -> Told:
+        with self._key_space.lock:
+            self._advance()
+            result = decode_result(self._key_space.apply(encode_command(action)))
+            # A lease runs from the tick after its grant.
+            self._advance()
+        return told(result, kind)
+
+    def _advance(self) -> float:
+        """Tell the key space what time it is; the seconds until a lease ends."""
+        if self._closed:
+            raise InterfaceError("the coordination store is closed")
+        with self._key_space.lock:
+            elapsed_ms = int((self._clock() - self._told_s) * 1000)
+            self._told_s += elapsed_ms / 1000
+            self._ticks += 1
+            self._key_space.apply(encode_command(Tick(_KEEPER, self._ticks, elapsed_ms)))
+            end_ms = self._key_space.next_end_ms()
+            return math.inf if end_ms is None else (end_ms - self._key_space.clock_ms) / 1000

@@ -1,0 +1,81 @@
+"""Something that is kept in several keys of the store, followed as it changes.
+
+Promises: `value` is made of what the store had at one revision, and that only grows; it does not stay behind for ever,
+whatever the store forgets.
+Leaves to others: what the keys mean.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Generic, TypeVar
+
+from ...errors import CompactedError
+from .store import TIMEOUT_S, KeyValue, Store, Watch
+
+_Value = TypeVar("_Value")
+
+
+class Mirror(Generic[_Value]):
+    """A copy of the keys under a prefix. One thread uses it; any may close it.
+
+    read: makes of the keys, in any order, what they mean.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        prefix: bytes,
+        read: Callable[[Iterable[KeyValue]], _Value],
+        *,
+        timeout_s: float = TIMEOUT_S,
+    ) -> None:
+        """List the keys and watch them. Raises StoreUnavailableError."""
+        self._store = store
+        self._prefix = prefix
+        self._read = read
+        self._closed = False
+        self._entries: dict[bytes, KeyValue] = {}
+        self._watch = self._begin(timeout_s)
+
+    @property
+    def value(self) -> _Value:
+        """What the keys mean, as far as is known."""
+        return self._read(self._entries.values())
+
+    def poll(self, timeout_s: float) -> bool:
+        """Wait for one change and follow it; whether there was one. Raises StoreUnavailableError."""
+        try:
+            change = self._watch.poll(timeout_s)
+        except CompactedError:
+            # If this fails, the old watch is still there to say so again at the next call.
+            watch = self._begin(TIMEOUT_S)
+            self._watch.close()
+            self._watch = watch
+            if self._closed:
+                watch.close()
+            return True
+        if change is None:
+            return False
+        for event in change.events:
+            if event.deleted:
+                self._entries.pop(event.entry.key, None)
+            else:
+                self._entries[event.entry.key] = event.entry
+        return True
+
+    def close(self) -> None:
+        """End the watch; a thread that polls comes back."""
+        self._closed = True
+        self._watch.close()
+
+    def __enter__(self) -> Mirror[_Value]:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _begin(self, timeout_s: float) -> Watch:
+        listing = self._store.list(self._prefix, timeout_s=timeout_s)
+        self._entries = {entry.key: entry for entry in listing.entries}
+        return self._store.watch(self._prefix, listing.revision + 1)

@@ -1,0 +1,183 @@
+"""A follower takes the leader's entries and snapshots over, and campaigns when it hears of no leader for too long.
+
+Learners are followers, too; they have no vote and never campaign.
+Leaves to others: terms, and votes for others (`core.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+
+from ...errors import LogDamagedError, invariant
+from ...lazy import dataclass
+from .membership import Membership
+from .messages import (
+    Append,
+    AppendReply,
+    Heartbeat,
+    HeartbeatReply,
+    InstallSnapshot,
+    Message,
+    Quiesce,
+    ReadReply,
+    Snapshot,
+    SnapshotReply,
+    TimeoutNow,
+)
+from .state import Next, ReadState, State
+
+_TURN_TICKS = 4
+"""Enough for an election, whose votes go to the disks."""
+
+
+@dataclass(slots=True)
+class _Incoming:
+    """A snapshot of which some pieces have come."""
+
+    last_index: int
+    last_term: int
+    data: bytearray = field(default_factory=bytearray)
+
+
+class Follower:
+    """A server that follows the leader, once it knows one."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._ticks_silent = 0
+        self._timeout = state.election_timeout()
+        self._turn: int | None = None
+        """Takes the place of the timeout while the leader seems gone."""
+        self._incoming: _Incoming | None = None
+
+    def tick(self) -> Next | None:
+        self._ticks_silent += 1
+        if self._ticks_silent < (self._turn or self._timeout + self._state.slack_ticks):
+            return None
+        self.wait_again()
+        self._state.leader = None
+        return Next.PRE_CANDIDATE if self._state.may_campaign else None
+
+    def wait_again(self) -> None:
+        """Begin to wait for the leader anew, for as long as chance has it."""
+        self._ticks_silent = 0
+        self._timeout = self._state.election_timeout()
+        self._turn = None
+
+    def miss_leader(self) -> None:
+        """Unless the leader is heard again, campaign as early as others may vote: one voter after the other."""
+        state = self._state
+        if state.may_campaign and not state.hesitates:
+            before = sum(
+                one < state.id and one != state.leader for one in state.log.memberships.latest.voters
+            )
+            ticks = state.settings.election_ticks
+            self._turn = min(ticks + 1 + _TURN_TICKS * before, 2 * ticks)
+
+    def wake(self) -> None:
+        """Wake the leader, whose heartbeats are expected again."""
+        state = self._state
+        if state.leader is not None:
+            state.messages.append(HeartbeatReply(state.id, state.leader, state.term, round=0))
+
+    def hears_leader(self) -> bool:
+        return self._state.leader is not None and self._ticks_silent < self._state.settings.election_ticks
+
+    def receive(self, message: Message) -> Next | None:
+        match message:
+            case Heartbeat():
+                self._hear(message)
+                self._check_has(message.commit)
+                self._state.log.commit_to(message.commit)
+                self._state.messages.append(self._reply_to_heartbeat(message))
+            case Quiesce():
+                self._quiesce(message)
+            case Append():
+                self._hear(message)
+                self._state.replies.append(self._append(message))
+            case InstallSnapshot():
+                self._hear(message)
+                self._state.replies.append(self._install(message))
+            case ReadReply():
+                self._state.reads.append(ReadState(message.context, message.index))
+            case TimeoutNow() if self._state.may_campaign:
+                return Next.CANDIDATE
+            case _:
+                pass
+        return None
+
+    def _hear(self, message: Message) -> None:
+        """There is a sign of life of the leader of this term."""
+        state = self._state
+        invariant(state.leader in (None, message.sender), "there is one leader in a term")
+        state.leader = message.sender
+        self._ticks_silent, self._turn = 0, None
+
+    def _quiesce(self, message: Quiesce) -> None:
+        self._hear(message)
+        self._check_has(message.commit)
+        self._state.log.commit_to(message.commit)
+        if self._state.may_quiesce:
+            self._state.is_quiescent = True
+        else:
+            self.wake()
+
+    def _check_has(self, index: int) -> None:
+        """Raise LogDamagedError if this log lacks an entry that the leader has from it that it was durable here."""
+        last = self._state.log.last_index
+        if index > last:
+            raise LogDamagedError(
+                f"this server's Raft log ends at entry {last} but previously reached entry {index}: its "
+                "files are an older copy",
+                hint="Restore its most recent files, or rejoin it with an empty directory.",
+            )
+
+    def _reply_to_heartbeat(self, message: Heartbeat) -> HeartbeatReply:
+        return HeartbeatReply(self._state.id, message.sender, self._state.term, message.round)
+
+    def _append(self, message: Append) -> AppendReply:
+        """Take entries over (section 3.5), and say up to which index this log is now the leader's."""
+        state, log = self._state, self._state.log
+        if message.previous_index < log.committed:
+            return AppendReply(state.id, message.sender, state.term, accepted=True, index=log.committed)
+        if not log.merge(message.previous_index, message.previous_term, message.entries):
+            hint_index, hint_term = log.last_agreeing(message.previous_index, message.previous_term)
+            return AppendReply(
+                state.id,
+                message.sender,
+                state.term,
+                accepted=False,
+                index=message.previous_index,
+                hint_index=hint_index,
+                hint_term=hint_term,
+            )
+        agreed = message.previous_index + len(message.entries)
+        log.commit_to(min(message.commit, agreed))
+        return AppendReply(state.id, message.sender, state.term, accepted=True, index=agreed)
+
+    def _install(self, message: InstallSnapshot) -> AppendReply | SnapshotReply:
+        """Take a piece of a snapshot over. Pieces come one by one; one that does not fit is asked for again."""
+        state, log = self._state, self._state.log
+        if log.term_at(message.last_index) == message.last_term:
+            # The log has it all; what comes behind it is worth keeping (section 5.1).
+            log.commit_to(message.last_index)
+        if message.last_index <= log.committed:
+            self._incoming = None
+            return AppendReply(state.id, message.sender, state.term, accepted=True, index=log.committed)
+        incoming = self._incoming
+        if incoming is None or (incoming.last_index, incoming.last_term) != (
+            message.last_index,
+            message.last_term,
+        ):
+            incoming = self._incoming = _Incoming(message.last_index, message.last_term)
+        if message.total_bytes <= state.settings.snapshot_bytes_max and message.offset == len(incoming.data):
+            incoming.data += message.data
+        if len(incoming.data) < message.total_bytes:
+            return SnapshotReply(state.id, message.sender, state.term, message.last_index, len(incoming.data))
+        self._restore(message.last_index, message.last_term, message.membership, bytes(incoming.data))
+        return AppendReply(state.id, message.sender, state.term, accepted=True, index=message.last_index)
+
+    def _restore(self, index: int, term: int, membership: Membership, data: bytes) -> None:
+        self._incoming = None
+        self._state.installed = Snapshot(index, term, membership, data)
+        self._state.log.restore(self._state.installed)

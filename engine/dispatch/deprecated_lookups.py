@@ -1,0 +1,68 @@
+"""The released lookup methods of `Session`. The engine no longer calls them, since `execute` has its own fast path."""
+
+from __future__ import annotations
+
+import time
+import warnings
+from typing import TYPE_CHECKING
+
+from ..executor.context import Context
+from ..executor.privileges import permission
+from ..gateway.services.access_control import EMBEDDED
+from ..monitoring.execution import Execution
+from ..parser.statement import Statement
+
+if TYPE_CHECKING:
+    from ..executor.dml.point.lookups import Lookup
+
+
+class DeprecatedLookups:
+    """A base class of `Session`, which sets these attributes."""
+
+    context: Context
+    name: str
+    statement: str
+    since: float
+    _closed: bool
+
+    def lookup(self, sql: str) -> Lookup | None:
+        """Describe a query for one row by the key `$1`; None for any other. Raises errors.Error."""
+        from ..executor.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
+
+        _warn()
+        if self.context.client.protocol != EMBEDDED:
+            permission.check(self.context, Statement(sql))
+        return find_lookup(self.context, sql)
+
+    def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
+        """Return whether the row of a lookup is what its query would give in this session now."""
+        _warn()
+        context = self.context
+        catalog, cluster = context.gateway.catalog, context.gateway.cluster
+        if (
+            self._closed
+            or context.connections.transactions.explicit
+            or context.statement_timeout_s is not None
+        ):
+            return False
+        if not context.plans_are_shared or context.has_own_state or context.temporaries:
+            return False
+        if lookup.catalog_version != catalog.version or catalog.uncommitted is not None:
+            return False
+        if cluster is not None and not context.reads.is_met(cluster):
+            return False
+        self.statement, self.since = sql, time.time()
+        return True
+
+    def end_lookup(self, rows: int, key: object = None) -> None:
+        """Count the query of `begin_lookup` in the statement statistics."""
+        _warn()
+        execution = Execution(
+            self.statement, self.name, self.since, self.context.client.user, (key,), rows=rows
+        )
+        self.context.gateway.monitor.finish(execution, time.time() - self.since)
+
+
+def _warn() -> None:
+    message = "Session.lookup, begin_lookup and end_lookup are deprecated; run the query with execute()"
+    warnings.warn(message, DeprecationWarning, stacklevel=3)

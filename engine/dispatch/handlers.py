@@ -1,0 +1,112 @@
+"""The function that runs each kind of statement, once it is known to belong on this node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..commands import admin_commands, explain, locks, settings, truncate, utility
+from ..commands.ddl import definitions
+from ..executor.context import Context
+from ..executor.dml import changes
+from ..executor.queries import queries
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..types import Parameters
+
+_Handler = Callable[[Context, Statement, Parameters], Result]
+
+
+# The program starts without the modules of statements that are rare, and take long to load.
+
+
+def _transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..commands.files.export_database import transfer
+
+    return transfer(context, statement, parameters)
+
+
+def _select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..executor.queries.row_locks import select_locking
+
+    return select_locking(context, statement, parameters)
+
+
+def _change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..commands.ddl.roles import change_roles
+
+    return change_roles(context, statement, parameters)
+
+
+def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if statement.object_kind != "TASK":
+        return admin_commands.administer(context, statement, parameters)
+    from ..cluster.resharding.statements import run as reshard
+
+    return reshard(context, statement, parameters)
+
+
+def _partitions(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..cluster.partitions.statements import run as run_partitions
+
+    return run_partitions(context, statement.text, parameters)
+
+
+def _materialize(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..commands.materialized_views import run as run_materialized
+
+    return run_materialized(context, statement, parameters)
+
+
+def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    return context.subscribe(context, statement, parameters)
+
+
+def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if context.gateway.groups is None and not context.gateway.catalog.grouped:
+        return definitions.define(context, statement, parameters)
+    from ..cluster.distributed.ddl.tables import create  # Late: few databases have groups.
+
+    return create(context, statement, parameters)
+
+
+def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from ..commands.ddl.drawn_columns import drawn_column
+
+    add = drawn_column(context, statement)
+    return definitions.define(context, statement, parameters) if add is None else add()
+
+
+HANDLERS: dict[StatementKind, _Handler] = {
+    StatementKind.QUERY: queries.run_query,
+    StatementKind.EXPLAIN: explain.explain,
+    StatementKind.EXPLAIN_ROUTE: explain.explain_route,
+    StatementKind.SHOW_CATALOG: utility.show_catalog,
+    StatementKind.SETTING: settings.setting,
+    StatementKind.COPY_TO: utility.gateway_statement,
+    StatementKind.PREPARED: utility.prepared,
+    StatementKind.ATTACHMENT: utility.gateway_statement,
+    StatementKind.CHECKPOINT: utility.checkpoint,
+    StatementKind.FILES: _transfer,
+    StatementKind.INSERT: changes.change,
+    StatementKind.UPDATE: changes.change,
+    StatementKind.DELETE: changes.change,
+    StatementKind.MERGE: changes.change,
+    StatementKind.TRUNCATE: truncate.truncate,
+    StatementKind.COPY_FROM: changes.change,
+    StatementKind.CREATE_TABLE: _create_table,
+    StatementKind.CREATE_DEFINITION: definitions.define,
+    StatementKind.CREATE_INDEX: definitions.define,
+    StatementKind.CREATE_SEQUENCE: definitions.define,
+    StatementKind.COMMENT: definitions.define,
+    StatementKind.DROP: definitions.define,
+    StatementKind.ALTER: _alter,
+    StatementKind.LOCK: locks.lock,
+    StatementKind.ADVISORY: locks.advisory,
+    StatementKind.ROW_LOCKS: _select_locking,
+    StatementKind.ACCESS: _change_roles,
+    StatementKind.ADMIN: _administer,
+    StatementKind.PARTITIONS: _partitions,
+    StatementKind.SUBSCRIBE: _subscribe,
+    StatementKind.MATERIALIZED: _materialize,
+}

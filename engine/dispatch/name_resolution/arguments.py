@@ -1,0 +1,118 @@
+"""Names that functions get as values: by way of a macro, or as an expression.
+
+Promises: a name that is computed is never looked for in `main` behind the path's back. It is worked out if it is made
+of constants and variables, and refused otherwise.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from ...catalog.model import Definition
+from ...errors import NotSupportedError
+from ...executor.context import Context
+from ...gateway.composed import at_position
+from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.references import Reference, References, Sort, in_string, reference_at
+from ...postgres.dialect.edits import Edit
+from ...types import quote_string
+
+_TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
+_OF_DUCKDB = {"histogram": [(0, "source")], "histogram_values": [(0, "source")]}
+"""Its macros that read the table which an argument names, with the place and the name of that."""
+_HARMLESS = frozenset({"GETVARIABLE", "CONCAT", "FORMAT", "LOWER", "CAST", "AS", "VARCHAR", "TEXT"})
+_IN_FULL = frozenset({"PG_GET_SERIAL_SEQUENCE", "PG_CATALOG", "DUCKRAFT_PG"})
+"""How calls begin that give a name with its schema."""
+_NAMES = (Kind.WORD, Kind.QUOTED)
+_READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
+
+
+def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
+    """The value of each such expression, as a string. Raises errors.Error."""
+    for call in found.names:
+        if call.sort is not Sort.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
+            continue
+        given = next(_arguments(lexemes, call), [])
+        if not given or given[0].upper in _IN_FULL or _is_plain(given):
+            continue
+        start, end = given[0].start, given[-1].end
+        if call.name[-1].lower() == "query_table" and len(given) == 1 and given[0].kind in _NAMES:
+            yield Edit(start, end, quote_string(given[0].text))
+        elif all(
+            one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _HARMLESS for one in given
+        ):
+            with at_position(start + 1):  # As a statement, so that rights are checked.
+                ((value,),) = context.run(f"SELECT {sql[start:end]}").fetchall()
+            if isinstance(value, str):
+                yield Edit(start, end, quote_string(value))
+            elif isinstance(value, list):
+                yield Edit(start, end, f"[{', '.join(quote_string(str(one)) for one in value)}]")
+        else:
+            raise NotSupportedError(
+                f"cannot resolve this argument of {call.name[-1]}() using the search path",
+                hint="Use a string literal or a variable, or RESET search_path and use qualified names.",
+                position=start + 1,
+            )
+
+
+def tables_of_macros(
+    lexemes: list[Lexeme], found: References, definitions: Iterable[Definition]
+) -> list[Reference]:
+    """The arguments that macros pass on to `query_table`."""
+    calls = [one for one in found.names if one.sort is Sort.FUNCTION and one.receiver is None]
+    called = {one.name[-1].lower() for one in calls}
+    reading = {
+        one.name.lower(): _read_parameters(one.sql)
+        for one in definitions
+        if one.kind.startswith("MACRO") and one.name.lower() in called
+    }
+    names: list[Reference] = []
+    for call in calls:
+        builtin = _OF_DUCKDB.get(call.name[-1].lower(), []) if call.is_source else []
+        for place, name in reading.get(call.name[-1].lower(), builtin):
+            for number, given in enumerate(_arguments(lexemes, call)):
+                is_named = len(given) > 2 and given[1].text in (":=", "=>")
+                if given[0].identifier.lower() == name if is_named else number == place:
+                    names += _relation(given[2 * is_named :])
+    return names
+
+
+def _is_plain(given: list[Lexeme]) -> bool:
+    """Whether an argument is a string, perhaps with a cast, or a list of strings."""
+    if given[0].text == "[":
+        return all(one.kind is Kind.STRING or one.text in "[,]" for one in given)
+    return given[0].kind is Kind.STRING and (len(given) == 1 or (given[1].text == "::" and len(given) <= 5))
+
+
+def _relation(given: list[Lexeme]) -> list[Reference]:
+    if len(given) == 1 and given[0].kind is Kind.STRING:
+        return in_string(given[0], Sort.RELATION)
+    name = reference_at(given, 0, Sort.RELATION)
+    return [name[0]] if name is not None and name[1] == len(given) else []
+
+
+def _read_parameters(definition: str) -> list[tuple[int, str]]:
+    """The place and the name of each parameter of a macro that names a table."""
+    read = {name.lower() for name in _READ.findall(definition)}
+    lexemes = significant(definition) if read else []
+    opening = next((index for index, one in enumerate(lexemes) if one.text == "("), len(lexemes))
+    names = [given[0].identifier.lower() for given in _between(lexemes, opening)]
+    return [(place, name) for place, name in enumerate(names) if name in read]
+
+
+def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]:
+    return _between(lexemes, next(index for index, one in enumerate(lexemes) if one.start >= call.end))
+
+
+def _between(lexemes: list[Lexeme], opening: int) -> Iterator[list[Lexeme]]:
+    """What commas separate in the parentheses that open at this index."""
+    closing = matching_parenthesis(lexemes, opening) or opening
+    first, depth = opening + 1, 0
+    for index in range(first, closing + 1):
+        text = lexemes[index].text
+        if index == closing or (text == "," and depth == 0):
+            if first < index:
+                yield lexemes[first:index]
+            first = index + 1
+        depth += (text in ("(", "[", "{")) - (text in (")", "]", "}"))

@@ -1,0 +1,92 @@
+"""What is there for one session to name: in the catalog, in attached databases, and among its temporary things.
+
+Promises: DuckDB is asked only about what the catalog does not have, and again only after a definition.
+"""
+
+from __future__ import annotations
+
+from ...catalog.model import Catalog
+from ...executor.context import Context
+from ...gateway.home import HOME
+from ...gateway.user_catalog import SCHEMA as LISTS
+from ...parser.references import Sort
+from ...storage import duck
+
+Names = frozenset[tuple[str, str, str]]
+"""(database, schema, name), in small letters. The name of a schema stands in it twice."""
+
+_LISTS = {
+    Sort.RELATION: f"table_name FROM {LISTS}.duckdb_tables() UNION ALL"
+    f" SELECT database_name, schema_name, view_name FROM {LISTS}.duckdb_views() WHERE NOT internal",
+    Sort.FUNCTION: f"function_name FROM {LISTS}.duckdb_functions() WHERE NOT internal",
+    Sort.TYPE: f"type_name FROM {LISTS}.duckdb_types() WHERE NOT internal",
+    Sort.SEQUENCE: f"sequence_name FROM {LISTS}.duckdb_sequences()",
+    Sort.INDEX: f"index_name FROM {LISTS}.duckdb_indexes()",
+    Sort.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
+}
+"""By the lists that users see: they have the indexes of shards as those of the tables."""
+_SORTS = {
+    "VIEW": Sort.RELATION,
+    "MACRO": Sort.FUNCTION,
+    "MACRO TABLE": Sort.FUNCTION,
+    "TYPE": Sort.TYPE,
+    "SCHEMA": Sort.SCHEMA,
+}
+
+
+class Known:
+    """Used by the thread of its session."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._catalog: Catalog | None = None
+        self._of_catalog: dict[Sort, Names] = {}
+        self._epoch: object = None
+        self._asked: dict[Sort, Names] = {}
+
+    def has(self, sort: Sort, database: str, schema: str, name: str) -> bool:
+        """Whether there is such a thing. Raises errors.Error."""
+        key = (database.lower(), schema.lower(), name.lower())
+        if key[0] == HOME and sort is not Sort.INDEX:
+            return key in self._in_catalog(sort)
+        if key[0] == "temp" and sort is Sort.RELATION:
+            return key[1] == "main" and any(one.lower() == key[2] for one in self._context.temporaries)
+        may_have = self._context.has_own_state if key[0] == "temp" else True
+        return may_have and key in self._in_duckdb(sort)
+
+    def has_schema(self, database: str, schema: str) -> bool:
+        """Whether there is such a schema. Raises errors.Error."""
+        return self.has(Sort.SCHEMA, database, schema, schema)
+
+    def is_database(self, name: str) -> bool:
+        """Whether a database of this name is there. Raises errors.Error."""
+        may_be_attached = self._context.gateway.has_foreign_functions
+        return name.lower() == HOME or (may_be_attached and self.has_schema(name, "main"))
+
+    def _in_catalog(self, sort: Sort) -> Names:
+        catalog = self._context.gateway.catalog
+        if catalog is not self._catalog:
+            self._catalog, self._of_catalog = catalog, _of_catalog(catalog)
+        return self._of_catalog[sort]
+
+    def _in_duckdb(self, sort: Sort) -> Names:
+        epoch = (self._context.gateway.names_epoch, self._context.gateway.catalog.version)
+        if epoch != self._epoch:
+            self._epoch, self._asked = epoch, {}
+        if sort not in self._asked:
+            rows = duck.rows(
+                self._context.connections.gateway, f"SELECT database_name, schema_name, {_LISTS[sort]}"
+            )
+            self._asked[sort] = frozenset((one.lower(), two.lower(), name.lower()) for one, two, name in rows)
+        return self._asked[sort]
+
+
+def _of_catalog(catalog: Catalog) -> dict[Sort, Names]:
+    names: dict[Sort, set[tuple[str, str]]] = {sort: set() for sort in Sort}
+    names[Sort.RELATION].update(catalog.tables, catalog.grouped)
+    names[Sort.SEQUENCE].update(sequence.key for sequence in catalog.sequences)
+    names[Sort.SCHEMA].update((("main", "main"), ("duckraft", "duckraft")))
+    for kind, schema, name in (definition.key for definition in catalog.definitions):
+        if kind in _SORTS:
+            names[_SORTS[kind]].add((name if kind == "SCHEMA" else schema, name))
+    return {sort: frozenset((HOME, *key) for key in keys) for sort, keys in names.items()}

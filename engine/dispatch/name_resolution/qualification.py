@@ -1,0 +1,180 @@
+"""Names as they must be written to mean without a search path what they mean with one.
+
+Promises: a name stays as it is where it means the same, and where nothing is called so: it may be a file, or one of
+DuckDB's own. What the path does not reach is not found. Qualifying what was qualified changes nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from ...errors import ProgrammingError
+from ...gateway.home import HOME
+from ...parser.references import Reference, Sort
+from ...parser.search_path import MAIN, Place, SearchPath
+from ...postgres.dialect.edits import Edit
+from ...types import quote_identifier, quote_string
+from .namespace import Known
+from .targets import Head
+
+_HOME = Place(HOME, MAIN)
+_TEMPORARY = Place("temp", MAIN)
+_PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+
+
+def is_usual(path: SearchPath) -> bool:
+    """Whether names mean by a path what they mean without any."""
+    return bool(path.searched) and all(_same(place, _HOME) for place in path.searched)
+
+
+class Qualifier:
+    """For one statement."""
+
+    def __init__(self, path: SearchPath, known: Known, head: Head) -> None:
+        self._known = known
+        self._head = head
+        self._places = [Place(place.database or HOME, place.schema) for place in path.searched]
+        self._named = {place.database.lower() for place in path.places}
+        """The databases that the path names: only in these does `database.name` go by it."""
+        self._database = path.current.database or HOME
+        self._own: Place | None = None
+        """Where that is which a definition makes or changes."""
+
+    def edits(self, references: Sequence[Reference]) -> Iterator[Edit]:
+        """Those for the names of its head, and for the others. Raises errors.Error."""
+        made, used = self._head.made, self._head.used
+        if made is not None:
+            self._own = self._place_for(made)
+            if self._own is not None and (len(made.name) > 1 or not _same(self._own, _HOME)):
+                yield from self._at(self._own, made)
+        elif used and used[0].sort is Sort.RELATION:
+            self._own = self._find(used[0], self._places)
+        for reference in (*used, *references):
+            yield from (
+                self._of_schema(reference) if reference.sort is Sort.SCHEMA else self._of_use(reference)
+            )
+
+    def _place_for(self, made: Reference) -> Place | None:
+        """Where something is made; None if its name says it all."""
+        if made.sort is Sort.SCHEMA:
+            return Place(self._database, MAIN) if len(made.name) == 1 else None
+        there = (one for one in self._candidates(made, self._places) if self._has_schema(one))
+        place = next(there, None)
+        if place is None and len(made.name) == 1:
+            raise ProgrammingError(
+                "no schema has been selected to create in",
+                sqlstate="3F000",
+                hint="None of the schemas in the search path exists.",
+                position=made.start + 1,
+            )
+        is_unknown = place is None and len(made.name) == 2 and not self._known.is_database(made.name[0])
+        return Place(self._database, made.name[0]) if is_unknown and made.name[0].lower() != "temp" else place
+
+    def _has_schema(self, place: Place) -> bool:
+        return _same(place, _TEMPORARY) or self._known.has_schema(place.database, place.schema)
+
+    def _of_schema(self, schema: Reference) -> Iterator[Edit]:
+        if len(schema.name) == 1:
+            yield from self._at(Place(self._database, MAIN), schema)
+
+    def _of_use(self, reference: Reference) -> Iterator[Edit]:
+        is_read_there = self._is_read_at_own_place(reference)
+        places = [self._own, *self._places] if self._own and is_read_there else self._places
+        if self._is_temporary(reference) and not reference.is_parent:
+            return
+        place = self._find(reference, places)
+        if place is None:
+            yield from self._of_missing(reference)
+        elif not self._is_found_anyway(reference, place, is_read_there=is_read_there):
+            yield from self._at(place, reference)
+
+    def _is_temporary(self, reference: Reference) -> bool:
+        *qualifiers, last = reference.name
+        may_be = [part.lower() for part in qualifiers] in ([], [MAIN])
+        return may_be and self._known.has(reference.sort, _TEMPORARY.database, MAIN, last)
+
+    def _is_read_at_own_place(self, reference: Reference) -> bool:
+        """Whether DuckDB looks for a name beside the view or table that has it, whoever uses that."""
+        is_default = reference.sort is Sort.SEQUENCE and self._head.kind == "TABLE"
+        is_attached = self._own is not None and self._own.database.lower() != HOME
+        is_in_view = self._head.kind == "VIEW" and self._head.made is not None
+        return is_in_view or reference.is_parent or (is_default and is_attached)
+
+    def _is_found_anyway(self, reference: Reference, place: Place, *, is_read_there: bool) -> bool:
+        own = self._own
+        if own is None or not is_read_there:
+            return len(reference.name) == 1 and _same(place, _HOME)
+        if own.database.lower() == HOME:
+            if reference.is_parent or reference.in_string:
+                return len(reference.name) == 1 and _same(place, _HOME) and _same(own, _HOME)
+            return len(reference.name) == 1 and (_same(place, _HOME) or _same(place, own))
+        # Without the name of the database, which may be attached under another one the next time.
+        is_beside = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
+        return is_beside and _same(place, own)
+
+    def _of_missing(self, reference: Reference) -> Iterator[Edit]:
+        """For a name that the path does not find: a call as in `x.f()`, or what must not be found without it either."""
+        *qualifiers, last = reference.name
+        if reference.receiver is not None:
+            place = self._find(Reference(Sort.FUNCTION, (last,), 0, 0), self._places)
+            is_full = len(qualifiers) == 2 and self._known.has(Sort.FUNCTION, *reference.name)
+            if place is not None and not _same(place, _HOME) and not is_full:
+                start, dot, end = reference.receiver
+                yield Edit(start, start, f"{self._written(place, Sort.FUNCTION, (last,))}(")
+                yield Edit(dot, end, ", ")  # DuckDB takes a comma behind the last argument.
+                return
+        schema = qualifiers[0] if qualifiers else MAIN
+        if len(qualifiers) < 2 and self._known.has(reference.sort, HOME, schema, last):
+            is_builtin = reference.sort in (Sort.FUNCTION, Sort.TYPE) or not self._places
+            first = Place("system", MAIN) if is_builtin else self._places[0]
+            yield from self._at(Place(self._database, schema) if qualifiers else first, reference)
+
+    def _find(self, reference: Reference, places: Sequence[Place]) -> Place | None:
+        """The first place that has what a name may mean."""
+        for place in self._candidates(reference, places):
+            if self._known.has(reference.sort, place.database, place.schema, reference.name[-1]):
+                return place
+        return None
+
+    def _candidates(self, reference: Reference, places: Sequence[Place]) -> Sequence[Place]:
+        """Where a name may be: by its first part in a schema of that name, or in a database of that name."""
+        if len(reference.name) != 2:
+            return places if len(reference.name) == 1 else ()
+        first = reference.name[0]
+        found = [place for place in places if first.lower() == place.schema.lower()]
+        if first.lower() in self._named:
+            found += [place for place in places if first.lower() == place.database.lower()]
+        if self._known.is_database(first):
+            return [*found, Place(first, MAIN)]
+        return [*found, Place(self._database, first)]
+
+    def _at(self, place: Place, reference: Reference) -> Iterator[Edit]:
+        """What has a name mean the thing at this place, unless it does."""
+        *qualifiers, last = reference.name
+        is_home = place.database.lower() == HOME
+        if reference.sort is Sort.SCHEMA:
+            text = f"{quote_identifier(place.database)}.{quote_identifier(last)}"
+            if not is_home:
+                yield Edit(reference.start, reference.end, text)
+        elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
+            text = self._written(place, reference.sort, (last, *reference.behind), bare=reference.in_string)
+            if reference.sort is Sort.TYPE and reference.is_source:  # There it cannot have a schema.
+                text = f"(SELECT unnest(enum_range(CAST(NULL AS {text}))))"
+            yield Edit(reference.start, reference.end, quote_string(text) if reference.in_string else text)
+
+    def _written(self, place: Place, sort: Sort, name: Sequence[str], *, bare: bool = False) -> str:
+        """bare: without quotes where none are needed; no word in a string is a keyword."""
+        # On a shard, too, a schema alone is the one with the tables; but macros and types are at the gateway only.
+        is_short = place.database.lower() == HOME and sort not in (Sort.FUNCTION, Sort.TYPE)
+        parts = [place.schema, *name]
+        if not is_short or self._known.is_database(place.schema):
+            parts.insert(0, place.database)
+        return ".".join(part if bare and _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
+
+
+def _same(one: Place, other: Place) -> bool:
+    return ((one.database or HOME).lower(), one.schema.lower()) == (
+        (other.database or HOME).lower(),
+        other.schema.lower(),
+    )

@@ -1,0 +1,283 @@
+"""The texts of one session, as they mean the same in any.
+
+Promises: columns are called as in the user's own text, and errors have their positions in it.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+
+from ...errors import Error
+from ...executor.context import Context
+from ...executor.prepared_statements import executed_by
+from ...executor.settings import emulated_settings
+from ...gateway.home import HOME
+from ...lazy import dataclass
+from ...parser.classify import StatementKind, classify
+from ...parser.dialect import Dialect
+from ...parser.fingerprint import number_parameters
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.names import folded
+from ...parser.references import References, Sort, references
+from ...parser.search_path import MAIN, SearchPath
+from ...parser.show import UNRESERVED_LISTS
+from ...parser.statement import Statement
+from ...parser.target import start_of_target
+from ...postgres.dialect.edits import Edit, edited
+from ...postgres.dialect.translation import Translation, translation_of
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from . import arguments, schema_statements, setting_functions
+from .namespace import Known
+from .qualification import Qualifier, is_usual
+from .targets import Head, head_of
+
+_ROWS = re.compile(
+    r"""(?isx) \s*insert\s [^'(]*? (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
+        (?> \( (?>[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
+)
+_REMEMBERED = 256
+_LONG = 4096
+_KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
+_PREPARE = re.compile(r"\s*prepare\s", re.IGNORECASE)
+_TAKES_NAMES = re.compile(r"(?:query|query_table|val)\"?\s*\(", re.IGNORECASE)
+_DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Resolved:
+    """What came of a text. has_names: whether that depends on what the catalog has."""
+
+    translation: Translation | None
+    has_names: bool
+    circumstances: tuple[object, ...]
+
+
+class Resolver:
+    """Made by a session that needs one, and used by its thread.
+
+    prepare: called before the catalog or DuckDB is asked what is there.
+    """
+
+    def __init__(self, context: Context, prepare: Callable[[], None]) -> None:
+        self._context = context
+        self._prepare = prepare
+        self._known = Known(context)
+        self._texts: dict[tuple[str, bool], _Resolved] = {}
+        self._has_names = False
+        self._aliases: dict[str, str] = {}
+        """What must follow a column of a SELECT for it to keep its name, by its text."""
+
+    def resolved(self, sql: str, *, only_names: bool = False) -> Translation | None:
+        """A statement in DuckDB's SQL as it runs; None if it runs as it stands. Raises errors.Error.
+
+        Then the open transaction has failed, as with every other error of a statement. only_names: what it asks of the
+        session stays, for a dialect that answers that in its own way.
+        """
+        try:
+            known = self._texts.get((sql, only_names))
+            if known is not None and known.has_names:
+                self._prepare()
+            if known is None or known.circumstances != self._circumstances():
+                known = self._anew(sql, only_names=only_names)
+            return known.translation
+        except Error as error:
+            self._context.connections.transactions.fail(error)
+            raise
+
+    def undefined(self, names: Sequence[str]) -> list[str]:
+        """Those of some names without a schema that mean no table and no view. Raises errors.Error."""
+        self._prepare()
+        path = self._context.search_path or SearchPath()
+        places = [("temp", MAIN), *((place.database or HOME, place.schema) for place in path.searched)]
+        return [
+            name
+            for name in names
+            if not any(self._known.has(Sort.RELATION, *place, name) for place in places)
+        ]
+
+    def _circumstances(self) -> tuple[object, ...]:
+        """All on which it depends what comes of a text."""
+        context, gateway = self._context, self._context.gateway
+        settings = emulated_settings.values(context)
+        return (
+            context.search_path,
+            context.dialect,
+            context.temporaries,
+            settings,
+            gateway.catalog.version,
+            gateway.catalog.sequences,  # They come and go within a version.
+            gateway.names_epoch,
+        )
+
+    def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
+        self._has_names, circumstances = False, self._circumstances()
+        if only_names and _PREPARE.match(sql):
+            return _Resolved(None, False, circumstances)  # Its text is kept as it is written.
+        before = self._with_values(sql)
+        text = sql if before is None else before.text
+        translation = translation_of(text, self._edits(text, only_names=only_names))
+        translation = before if translation is None else replace(translation, before=before)
+        known = _Resolved(translation, self._has_names, circumstances)
+        if len(sql) <= _LONG and before is None:
+            if len(self._texts) >= _REMEMBERED:
+                self._texts.clear()
+            self._texts[sql, only_names] = known
+        return known
+
+    def _with_values(self, sql: str) -> Translation | None:
+        """The statement with strings for the names that it computes."""
+        if is_usual(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
+            return None
+        lexemes = significant(sql)
+        head = head_of(lexemes)
+        if head.kind in ("MACRO", "FUNCTION"):
+            return None  # They come with each call.
+        self._prepare()
+        found = references(lexemes, head.rest, has_columns=head.has_columns)
+        return translation_of(sql, list(arguments.computed(self._context, sql, lexemes, found)))
+
+    def renew_prepared(self, sql: str) -> None:
+        """Before an EXECUTE: have its statement mean what its names mean now. Raises errors.Error."""
+        if (known := executed_by(self._context, sql)) is not None:
+            written = known.written or known.sql
+            resolved = self.resolved(written)
+            text = written if resolved is None else resolved.text
+            self._context.prepared[known.name.lower()] = replace(known, sql=text, written=written)
+
+    def note_prepared(self, sql: str) -> None:
+        """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""
+        lexemes = significant(sql) if _PREPARE.match(sql) else []
+        known = self._context.prepared.get(lexemes[1].identifier.lower()) if len(lexemes) > 3 else None
+        if known is not None:
+            written = number_parameters(Statement(sql).text[lexemes[3].start :])
+            self._context.prepared[known.name.lower()] = replace(known, written=written)
+
+    def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
+        path = self._context.search_path or SearchPath()
+        values = emulated_settings.values(self._context)
+        lexemes = significant(sql[: _without_rows(sql)])
+        if not lexemes:
+            return []
+        if self._shows_table(lexemes):
+            describe = f"DESCRIBE {lexemes[1].text}"
+            text = edited(describe, self._edits(describe, only_names=only_names))
+            return [Edit(lexemes[0].start, lexemes[1].end, text)]
+        head = head_of(lexemes)
+        found = references(lexemes, head.rest, has_columns=head.has_columns)
+        edits: list[Edit] = []
+        if not is_usual(path):
+            whole = schema_statements.listing(lexemes, path, self._known)
+            if whole is not None:
+                return [whole]
+            edits += self._of_names(lexemes, path, head, found)
+        edits += list(_without_strings(lexemes, head, found, edits))
+        if not only_names and not _is_kept_as_text(lexemes, head):
+            edits += setting_functions.answers(lexemes, path, values)
+        if self._context.dialect is Dialect.DUCKDB:  # The other one calls columns by the last parts of names.
+            edits += list(self._names_of_columns(sql, found.items, edits))
+        case = values.get("preserve_identifier_case")
+        return edits if case is None else [*_in_case(lexemes, case.text, edits), *edits]
+
+    def _shows_table(self, lexemes: list[Lexeme]) -> bool:
+        """Whether it is the SHOW of a list that gives way to a table or view of its name, and there is one."""
+        words = [lexeme.upper for lexeme in lexemes[:4] if lexeme.text != ";"]
+        if len(words) != 2 or words[0] != "SHOW" or words[1] not in UNRESERVED_LISTS:
+            return False
+        # First by what this node knows: the lists are wanted, too, when no primary answers.
+        name, catalog = words[1].lower(), self._context.gateway.catalog
+        if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries}:
+            return False
+        self._has_names = True
+        return not self.undefined([name])
+
+    def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
+        if not (found.names or head.used or head.made):
+            return []
+        if lexemes[0].upper == "SHOW" and not (head.used or head.made) and _is_ours(lexemes):
+            return []
+        self._has_names = True
+        self._prepare()
+        passed = arguments.tables_of_macros(lexemes, found, self._context.gateway.catalog.definitions)
+        edits = list(Qualifier(path, self._known, head).edits([*found.names, *passed]))
+        for query in found.queries:
+            text = query.string or ""
+            inner = self._edits(text, only_names=False)
+            edits += [Edit(query.start, query.end, quote_string(edited(text, inner)))] if inner else []
+        return edits
+
+    def _names_of_columns(
+        self, sql: str, items: Sequence[tuple[int, int]], edits: Sequence[Edit]
+    ) -> Iterator[Edit]:
+        """Aliases for the columns that DuckDB would call by a text that has changed."""
+        for start, end in items if edits else ():
+            if any(start <= edit.start < end for edit in edits) and (alias := self._alias(sql[start:end])):
+                yield Edit(end, end, alias, closes=True)
+
+    def _alias(self, item: str) -> str:
+        if item not in self._aliases:
+            if len(self._aliases) >= _REMEMBERED:
+                self._aliases.clear()
+            with self._context.gateway.asking(about_rows=False) as connection:
+                name = _name_of_column(connection, item)
+            self._aliases[item] = "" if name is None else f" AS {quote_identifier(name)}"
+        return self._aliases[item]
+
+
+def _without_rows(sql: str) -> int:
+    """How much of a text must be read: an INSERT of plain values names nothing behind its first parentheses."""
+    if _ROWS.fullmatch(sql) is None:
+        return len(sql)
+    return sql.index("(")
+
+
+def _without_strings(
+    lexemes: list[Lexeme], head: Head, found: References, edits: Sequence[Edit]
+) -> Iterator[Edit]:
+    """The table that a statement defines or changes by a name, where it is written as a string."""
+    at = start_of_target(lexemes)
+    start = lexemes[at].start if 0 < at < len(lexemes) and lexemes[at].kind is Kind.STRING else None
+    for one in (*head.used, *found.names, *filter(None, [head.made])):
+        if one.start == start and not any(edit.start == start for edit in edits):
+            yield Edit(one.start, one.end, quote_identifier(one.name[0]))
+
+
+def _is_ours(lexemes: list[Lexeme]) -> bool:
+    """Whether a SHOW is one of duckraft's lists, whatever tables are called."""
+    return classify(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
+
+
+def _is_kept_as_text(lexemes: list[Lexeme], head: Head) -> bool:
+    """Whether what a statement calls is called later, by whoever uses what it defines."""
+    if head.kind != "TABLE":
+        return head.kind in _KEPT_AS_TEXT
+    return any(lexeme.upper in ("DEFAULT", "CHECK", "GENERATED") for lexeme in lexemes)
+
+
+def _name_of_column(connection: duck.Connection, item: str) -> str | None:
+    """What DuckDB calls a column of a SELECT; None if it has an alias, or stands for several."""
+    query = f"SELECT {'DISTINCT ' if _DISTINCT_ON.match(item) else ''}{item}"
+    tree = json.loads(
+        duck.rows(connection, "SELECT system.main.json_serialize_sql(?::VARCHAR)", [query])[0][0]
+    )
+    if tree["error"]:
+        return None
+    node = tree["statements"][0]["node"]
+    column = node["select_list"][0]
+    if column["alias"] or column["class"] == "STAR" or '"columns": true' in json.dumps(column):
+        return None
+    node["modifiers"] = []
+    text = duck.rows(connection, "SELECT system.main.json_deserialize_sql(?::JSON)", [json.dumps(tree)])[0][0]
+    return str(text).removeprefix("SELECT ")
+
+
+def _in_case(lexemes: list[Lexeme], case: str, edits: Sequence[Edit]) -> Iterator[Edit]:
+    """What `preserve_identifier_case` makes of the words that stay."""
+    for lexeme in lexemes if case != "preserve_case" else ():
+        text = folded(lexeme.text) if case == "lowercase" else lexeme.text.encode().upper().decode()
+        is_replaced = any(edit.start <= lexeme.start < edit.end for edit in edits)
+        if lexeme.kind is Kind.WORD and text != lexeme.text and not is_replaced:
+            yield Edit(lexeme.start, lexeme.end, text)

@@ -1,0 +1,48 @@
+"""Statements about the current database or its schemas as a whole, such as SHOW TABLES, under a search path."""
+
+from __future__ import annotations
+
+from ...gateway.home import HOME
+from ...parser.lexer import Lexeme
+from ...parser.search_path import SearchPath
+from ...postgres.dialect.edits import Edit
+from ...types import quote_identifier, quote_string
+from .namespace import Known
+
+_PLACE = "system.main.lower(database_name || '.' || schema_name)"
+
+
+def listing(lexemes: list[Lexeme], path: SearchPath, known: Known) -> Edit | None:
+    """What stands for a statement about the current database or its schemas, such as SHOW TABLES; None for others."""
+    words = [lexeme.upper or lexeme.text for lexeme in lexemes[:6] if lexeme.text != ";"]
+    database = path.current.database or HOME
+    start, end = lexemes[0].start, lexemes[len(words) - 1].end
+    if words in (["SHOW", "TABLES"], ["PRAGMA", "SHOW_TABLES"]):
+        return Edit(
+            start,
+            end,
+            "SELECT name FROM (SELECT database_name, schema_name, table_name AS name FROM duckdb_tables() UNION ALL"
+            " SELECT database_name, schema_name, view_name FROM duckdb_views() WHERE NOT internal)"
+            f" WHERE {_PLACE} IN {searched_sql(path)} ORDER BY name",
+        )
+    if words == ["SHOW", "SCHEMAS"]:
+        current = quote_string(f"{database}.{path.current.schema}".lower())
+        shown = f'SELECT * REPLACE ({_PLACE} = {current} AS "current") FROM (SHOW SCHEMAS) ORDER BY 1, 2'
+        return Edit(start, end, shown)
+    if database.lower() == HOME:
+        return None
+    quoted = quote_identifier(database)
+    if words[:3] == ["SHOW", "TABLES", "FROM"] and len(words) == 4:
+        at = lexemes[3].start
+        return Edit(at, at, f"{quoted}.") if known.has_schema(database, lexemes[3].identifier) else None
+    if words in (["CHECKPOINT"], ["FORCE", "CHECKPOINT"]):
+        return Edit(end, end, f" {quoted}")
+    if words[:2] == ["EXPORT", "DATABASE"] and "TO" not in words[3:4]:
+        return Edit(lexemes[1].end, lexemes[1].end, f" {quoted} TO")
+    return None
+
+
+def searched_sql(path: SearchPath, *more: str) -> str:
+    """A list in parentheses of the places that are searched, as `_PLACE` gives them."""
+    places = [f"{place.database or HOME}.{place.schema}".lower() for place in path.searched]
+    return f"({', '.join(map(quote_string, ['temp.main', *places, *more]))})"

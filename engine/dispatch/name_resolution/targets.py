@@ -1,0 +1,122 @@
+"""What the first words of a definition, a GRANT or an admin command name, where no clause of a query tells.
+
+Leaves to others: the rest of the statement (`parser/references.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import field, replace
+
+from ...lazy import dataclass
+from ...parser.lexer import Kind, Lexeme
+from ...parser.references import Reference, Sort, in_string, reference_at
+from ...parser.target import start_of_target
+
+_SORTS = {
+    "TABLE": Sort.RELATION,
+    "VIEW": Sort.RELATION,
+    "COLUMN": Sort.RELATION,
+    "MACRO": Sort.FUNCTION,
+    "FUNCTION": Sort.FUNCTION,
+    "TYPE": Sort.TYPE,
+    "SEQUENCE": Sort.SEQUENCE,
+    "INDEX": Sort.INDEX,
+    "SCHEMA": Sort.SCHEMA,
+}
+_ON_TABLES = frozenset({"INDEX", "TRIGGER"})
+_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT", "REFRESH"})
+_OF_SHARDS = frozenset({"SPLIT", "MERGE", "MOVE", "SHOW"})
+_PRAGMAS = frozenset({"TABLE_INFO", "STORAGE_INFO", "SHOW"})
+
+
+@dataclass(frozen=True, slots=True)
+class Head:
+    """rest: the index of the lexeme from which on the statement is read as any other. used: what must be there.
+
+    made: what it makes, unless that is temporary. kind: the word for what a definition is about.
+    """
+
+    rest: int = 0
+    used: list[Reference] = field(default_factory=list)
+    made: Reference | None = None
+    kind: str = ""
+
+    @property
+    def has_columns(self) -> bool:
+        """Whether a parenthesis at `rest` has names with types."""
+        return self.kind in ("TABLE", "MACRO", "FUNCTION")
+
+
+def head_of(lexemes: list[Lexeme]) -> Head:
+    """That of a statement."""
+    words = [lexeme.upper for lexeme in lexemes]
+    first, second = [*words[:2], "", ""][:2]
+    if first == "EXPLAIN":
+        at = next((at for at, word in enumerate(words[:12]) if word in _DEFINING), 0)
+        is_body = at > 0 and "SELECT" not in words[:at] and "FROM" not in words[:at]
+        inner = head_of(lexemes[at:]) if is_body else Head()
+        return replace(inner, rest=inner.rest + at * is_body)
+    if first in _DEFINING:
+        return _of_definition(lexemes, words)
+    if first in ("GRANT", "REVOKE"):
+        at = words.index("ON") + 1 if "ON" in words else len(words)
+        sort = Sort.SEQUENCE if words[at : at + 1] == ["SEQUENCE"] else Sort.RELATION
+        at += words[at : at + 1] in (["TABLE"], ["SEQUENCE"])
+        return Head(len(words), _listed(lexemes, at, sort)[0])
+    if first in _OF_SHARDS and second in ("SHARD", "SHARDS"):
+        at = next((at for at, word in enumerate(words) if word in ("OF", "FROM")), len(words))
+        at += words[at + 1 : at + 2] == ["TABLE"]
+        return Head(len(words), _listed(lexemes, at + 1, Sort.RELATION)[0])
+    if words[:2] == ["CHECK", "TABLE"]:
+        return Head(len(words), _listed(lexemes, 2, Sort.RELATION)[0])
+    if words[:2] == ["RESTORE", "TABLE"] or words[:3] == ["SHOW", "COMMITS", "OF"]:
+        # The table may be gone, so it is meant in the schema where it would be made.
+        named = _listed(lexemes, 2 + (first == "SHOW"), Sort.RELATION)[0]
+        return Head(len(words), made=next(iter(named), None), kind="TABLE")
+    if first in ("PRAGMA", "CALL") and second in _PRAGMAS and len(lexemes) > 3:
+        if lexemes[3].kind is Kind.STRING:
+            return Head(len(words), in_string(lexemes[3], Sort.RELATION))
+        bare = _listed(lexemes, 3, Sort.RELATION)[0]
+        return Head(len(words), [replace(one, in_string=True) for one in bare])
+    return Head()
+
+
+def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
+    at = start_of_target(lexemes)
+    kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
+    if not kind or kind not in words[1 : at + 1]:
+        return Head(len(words))  # Of roles, alerts, secrets.
+    if "MATERIALIZED" in words[1:at] and words[1] != "INCREMENTAL":
+        kind = "TABLE"  # Its query does not look in its own schema first, as a view's does.
+    at += words[at - 1] == "RECURSIVE"
+    if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
+        at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)
+        used, rest = _listed(lexemes, at + (words[at : at + 1] == ["ONLY"]), Sort.RELATION)
+        return Head(rest, used, kind=kind)
+    at += words[0] == "ALTER" and words[at : at + 1] == ["ONLY"]
+    used, rest = _listed(lexemes, at, _SORTS[kind])
+    if kind == "SEQUENCE" and "OWNED" in words[rest:]:
+        used += map(_of_column, _listed(lexemes, words.index("OWNED", rest) + 2, Sort.RELATION)[0])
+    if words[0] != "CREATE" or not used:
+        return Head(rest, list(map(_of_column, used)) if kind == "COLUMN" else used, kind=kind)
+    is_temporary = "TEMP" in words[:at] or "TEMPORARY" in words[:at]
+    return Head(rest, used[1:], None if is_temporary else used[0], kind)
+
+
+def _of_column(column: Reference) -> Reference:
+    """The table in the name of a column. Its span is that of the whole name."""
+    return (
+        column if len(column.name) == 1 else replace(column, name=column.name[:-1], behind=column.name[-1:])
+    )
+
+
+def _listed(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[list[Reference], int]:
+    """The names with commas between them that begin at `index`, and the index behind them."""
+    names: list[Reference] = []
+    while (found := reference_at(lexemes, index, sort)) is not None:
+        reference, index = found
+        names.append(reference)
+        if index >= len(lexemes) or lexemes[index].text != ",":
+            break
+        index += 1
+    return names, index

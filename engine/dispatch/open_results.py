@@ -1,0 +1,64 @@
+"""The results of a session whose rows are still to be read, and the connections that they occupy."""
+
+from __future__ import annotations
+
+import weakref
+
+from ..executor.context import Context
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS, RowSource
+from ..storage import duck
+
+
+class OpenResults:
+    """Only the session's thread changes them. A result that its reader has dropped is not kept alive."""
+
+    def __init__(self, context: Context) -> None:
+        self.may_occupy = False
+        """Whether the latest result may still need a connection of the session."""
+        self._context = context
+        self._latest: weakref.ref[Result] | None = None
+        self._source: RowSource | None = None
+        self._aside: tuple[weakref.ref[Result], ...] = ()
+
+    @property
+    def latest(self) -> Result | None:
+        """The result of the latest statement, unless it was set aside."""
+        latest = self._latest
+        return None if latest is None else latest()
+
+    def aside(self) -> list[Result]:
+        """Return the results that have connections of their own and still have rows to give."""
+        found = (result() for result in self._aside)
+        return [result for result in found if result is not None and result.streaming]
+
+    def all(self) -> list[Result]:
+        """Return the latest result and those that were set aside."""
+        return [result for result in (self.latest, *self.aside()) if result is not None]
+
+    def add(self, result: Result) -> None:
+        """Record the streaming result of a statement."""
+        self._latest, self._source, self.may_occupy = weakref.ref(result), result.source, True
+
+    def forget_latest(self) -> None:
+        """Drop the record of the latest result, whose connection is free or closed."""
+        self._latest, self._source, self.may_occupy = None, None, False
+
+    def set_aside(self) -> None:
+        """Free the session's connections of the latest result.
+
+        A few rows are kept in memory. Otherwise the result keeps its connection and the session takes a new one or,
+        if the old one has state that no other connection knows, the rows are moved into a file.
+        """
+        context, result, source = self._context, self.latest, self._source
+        self.forget_latest()
+        if result is None:
+            if isinstance(source, duck.Connection):
+                duck.abandon(source)  # Nobody can ask for its rows.
+        elif result.keep(BATCH_ROWS):
+            pass
+        elif context.has_own_state or context.connections.transactions.current is not None:
+            result.move(context.gateway.scratch.path)
+        else:
+            result.take(context.connections.give_away(source))
+            self._aside = (*map(weakref.ref, self.aside()), weakref.ref(result))

@@ -1,0 +1,123 @@
+"""A session's side of a restart of DuckDB: waiting for it, reconnecting, and the errors that its client gets.
+
+A session reconnects only between statements, so no statement sees two instances.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TypeVar
+
+from ..errors import Error, OperationalError
+from ..executor.context import Context
+from ..gateway.gateway import Gateway
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..storage import interruption
+from ..storage.duck_errors import is_aftermath
+from ..storage.interruption import Running
+from ..transactions.supervisor import outcome_unknown
+from .open_results import OpenResults
+
+_T = TypeVar("_T")
+
+_OF_A_FAILED_INSTANCE = frozenset({"XX000", "58030", "40001", "40003"})
+
+
+class Reconnection:
+    """The state of one session. generation: that of the instance to which it is connected."""
+
+    def __init__(self, context: Context, results: OpenResults, generation: int) -> None:
+        self.generation = generation
+        self.waiting: Running | None = None
+        """Stands for the next statement while that waits for a restart, so that it can be canceled."""
+        self.has_lost_temporaries = False
+        self._context = context
+        self._results = results
+        self._supervisor = context.gateway.transactions.supervisor
+
+    def is_due(self) -> bool:
+        """Whether the session's instance has gone down."""
+        return self.generation != self._supervisor.generation
+
+    def abort(self, running: Running | None) -> None:
+        """End the session's transaction, its running statement and its results. Any thread may call this."""
+        error, context = self._supervisor.abort_error(), self._context
+        if (transaction := context.connections.transactions.current) is not None:
+            context.limits.end(transaction, error)
+        if running is not None:
+            running.stop(error)
+            return  # It may be setting the results aside, so they are left to the next call.
+        for result in self._results.all():
+            result.abort(outcome_unknown() if result.running and result.running.was_decided else error)
+
+    def reconnect(self) -> None:
+        """Wait for the restart, and connect to the new instance. Raises errors.Error."""
+        context = self._context
+        check_may_wait(context.gateway)
+        self.abort(None)
+        self._results.forget_latest()
+        waiting = self.waiting = Running(lambda: None, context.timeout_s)
+        try:
+            waiting.enter()
+            self.generation = when_up(context.gateway, self._connect)
+        finally:
+            waiting.leave()
+            waiting.end()
+        self.has_lost_temporaries |= bool(context.temporaries - context.borrowed or context.has_own_macros)
+        context.temporaries, context.on_commit, context.noted_in = frozenset(), {}, None
+        context.has_own_macros, context.moved_rows = False, None
+
+    def _connect(self, generation: int) -> int:
+        self._context.connections.reconnect(self._context.gateway.instance)
+        return generation
+
+    def report_lost_temporaries(self, sql: str) -> None:
+        """Fail the first statement that could use a lost temporary object: its name may now mean a permanent table."""
+        transactions = self._context.connections.transactions
+        if Statement(sql).kind is StatementKind.TRANSACTION:
+            return
+        transactions.check_usable()
+        self.has_lost_temporaries = False
+        transactions.fail()
+        raise OperationalError(
+            "the session's temporary objects were lost when the database recovered from a failure of DuckDB",
+            sqlstate="55000",
+            hint="This statement was not executed. Create the temporary objects again.",
+        )
+
+    def explain(self, running: Running, error: Exception) -> Exception:
+        """Return what to report for an error of a statement during which the instance went down."""
+        if self._context.connections.transactions.explicit is None:  # Otherwise its transaction is aborted.
+            if isinstance(error, Error) and not error.is_undone:
+                return error
+            if running.was_decided:
+                return outcome_unknown()
+        if isinstance(error, Error):
+            is_cause = error is self._supervisor.last_cause and not is_aftermath(error)
+            if is_cause or error.sqlstate not in _OF_A_FAILED_INSTANCE:
+                return error
+        return self._supervisor.error()
+
+
+def check_may_wait(gateway: Gateway) -> None:
+    """Raise errors.Error if the instance is down, and its restart has to wait for the calling thread."""
+    supervisor = gateway.transactions.supervisor
+    if supervisor.is_down and (
+        gateway.write_lock.is_mine or interruption.current() in gateway.sessions.statements()
+    ):
+        raise supervisor.error()
+
+
+def when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
+    """Open connections once the instance is up, also if it fails again meanwhile. connect: takes its generation."""
+    supervisor, memory = gateway.transactions.supervisor, gateway.transactions.memory
+    while True:
+        check_may_wait(gateway)
+        generation = supervisor.wait()
+        try:
+            return memory.run_small(partial(connect, generation))
+        except Error:
+            if supervisor.generation == generation:
+                raise

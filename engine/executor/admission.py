@@ -1,0 +1,169 @@
+"""This module decides which statements are scans, and passes them through admission control.
+
+A client's statement queues at most once, on the node that coordinates it, before it takes locks or a snapshot. Nested
+statements, fragments and internal sessions never queue, so no statement waits behind one that needs it.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+
+from ..catalog.model import Table
+from ..gateway.admission.policy import MAX_SHAPES, Scan
+from ..gateway.gateway import Gateway
+from ..gateway.participants.markers import is_coordinator
+from ..gateway.services.access_control import EMBEDDED
+from ..lazy import regex
+from ..parser.classify import StatementKind
+from ..parser.equalities import Equalities
+from ..parser.explain import parse_explain
+from ..parser.fingerprint import lately
+from ..parser.isolation import Isolation
+from ..parser.reader import Reader
+from ..parser.row_sources import outer_equalities, row_sources
+from ..parser.statement import Statement
+from ..storage import interruption
+from ..storage.rows import HANDED_IN
+from .context import Context
+from .layout_changes import MovedError
+
+_LOADS = frozenset({StatementKind.INSERT, StatementKind.CREATE_TABLE})
+_MAY_SCAN = _LOADS | {
+    *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN, StatementKind.COPY_TO),
+    *(StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+}
+_HAS_SOURCE = regex(r"(?i)\b(?:from|update|using|table|copy|pivot|unpivot|summarize)\b")
+_SYSTEM_PREFIXES = (
+    HANDED_IN,
+    "duckraft",
+    "__duckraft",
+    "information_schema",
+    "pg_",
+    "duckdb_",
+    "pragma_",
+    "sqlite_",
+)
+_VARYING = regex(r"""(?s)("[^"]*"|\$\d+)|('[^']*'|\b\d[\d.]*)|--[^\n]*|/\*.*?\*/""")
+_MIN_SLOTS = 2
+_MAX_KEYS = 256
+_HEAD_CHARS = 2048
+_INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
+
+
+class _Spreads:
+    """This caches `_spread` by the version of the catalog and the hash of a statement's shape."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._known: dict[tuple[int, int], int] = {}
+
+    def get(self, context: Context, statement: Statement, shape: int) -> int:
+        key = context.gateway.catalog.version, shape
+        if (spread := self._known.get(key)) is None:
+            if len(self._known) >= MAX_SHAPES:
+                self._known.clear()
+            spread = self._known[key] = _spread(context, statement)
+        return spread
+
+
+def _is_internal(context: Context) -> bool:
+    """Return whether a session works for the database itself, or in a replication group for a coordinator."""
+    client = context.client
+    if client.protocol == EMBEDDED:
+        return bool(client.node or client.application)
+    return is_coordinator(context.gateway, client)
+
+
+def enter_nested(context: Context, outer: Statement) -> None:
+    """Exempt a statement that runs as a part of another, unless it does the work of a scan or an EXECUTE."""
+    if outer.kind not in _MAY_SCAN and outer.kind is not StatementKind.PREPARED:
+        context.may_queue = False
+
+
+def admit(context: Context, statement: Statement) -> None:
+    """Wait for a slot if the client's statement is a scan that has none yet.
+
+    Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
+    """
+    sql, gateway = statement.written, context.gateway
+    if not context.may_queue or (_may_execute(sql) and statement.kind is StatementKind.PREPARED):
+        return
+    context.may_queue = False
+    if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
+        return
+    catalog, shape = gateway.catalog, hash((gateway.name, _shape(sql)))
+    spread = gateway.shared(_Spreads).get(context, statement, shape)
+    if not spread or (running := interruption.current()) is None:
+        return
+    context.connections.transactions.check_usable()
+    slots = max(gateway.threads, _MIN_SLOTS) * spread
+    scan = Scan(context.client.identity, shape, slots, gateway.access.quota(context.client))
+    gateway.admission.admit(running, scan, partial(_may_block_others, context))
+    if gateway.catalog.version != catalog.version:
+        raise MovedError  # Its tables or privileges may have changed while it waited.
+
+
+def _may_execute(sql: str) -> bool:
+    """Return whether a text may be an EXECUTE. Classifying every text would slow the fast paths down."""
+    return "execute" in sql[:_HEAD_CHARS].lower()
+
+
+def _shape(sql: str) -> str:
+    """Return a text without its literals and comments."""
+    found = lately(sql)
+    return _VARYING.sub(lambda part: part[1] or ("?" if part[2] else ""), sql) if found is None else found[0]
+
+
+def _spread(context: Context, statement: Statement) -> int:
+    """Return how many statements of this shape can run without competing for threads, or 0 if they are no scans.
+
+    That is 1, unless each of them needs only one of the replication groups of a distributed table.
+    """
+    kind = statement.kind
+    if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze):
+        return 0
+    reader = Reader(statement.text)
+    if reader.word(0) in ("DESCRIBE", "SHOW"):
+        return 0
+    sources = row_sources(reader)
+    names = [name for name in sources if not _is_system(context.gateway, name)]
+    if kind in _LOADS or len(names) < len(
+        sources
+    ):  # Files, frames and the CTEs of catalog queries do not count.
+        names = [name for name in names if context.at_primary.destinations.is_defined(context, name[-1])]
+    table = context.gateway.find_placed(names[0]) if len(names) == 1 else None
+    if table is None:
+        return int(bool(names))
+    equal = outer_equalities(reader)
+    if any(0 < _count_values(key, equal) <= _MAX_KEYS for key in _keys(table)):
+        return 0
+    is_routed = table.is_reference or _count_values(table.shard_key, equal) == 1
+    return len(set(table.groups)) if table.is_distributed and is_routed else 1
+
+
+def _is_system(gateway: Gateway, name: tuple[str, ...]) -> bool:
+    return any(part.startswith(_SYSTEM_PREFIXES) for part in name[-2:]) and gateway.find_placed(name) is None
+
+
+def _keys(table: Table) -> list[tuple[str, ...]]:
+    return [table.primary_key, *(key.columns for key in table.unique_keys if key.is_plain)]
+
+
+def _count_values(key: tuple[str, ...], equal: Equalities) -> int:
+    """Return how many values of a key satisfy the equalities, or 0 if they leave a column open."""
+    return math.prod(len(equal.get(column.lower(), ())) for column in key) if key else 0
+
+
+def _may_block_others(context: Context) -> bool:
+    """Return whether another session may be waiting for this one, which must then not wait in the queue."""
+    gateway, transaction = context.gateway, context.connections.transactions.current
+    if context.held_commits is not None or gateway.write_lock.is_mine:
+        return True
+    if transaction is None:
+        return False
+    groups = context.group_sessions
+    # This node does not see who waits in a group.
+    is_serializable = transaction.isolation is Isolation.SERIALIZABLE
+    if transaction.defines or (groups is not None and (groups.changed or (groups.begun and is_serializable))):
+        return True
+    return gateway.transactions.locks.is_waited_for(transaction.session)

@@ -1,0 +1,185 @@
+"""Guards the tables whose rows come from elsewhere: mirrors of PostgreSQL, and materialized views.
+
+Only its subscription or a refresh may write to one. Indexes, sort keys, comments, privileges and resharding change
+no rows, and stay allowed. The checks raise errors.Error.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+from ..access.roles import RELATION
+from ..catalog.uncommitted import committed_options
+from ..errors import OperationalError, ProgrammingError
+from ..gateway.services.sessions import Client
+from ..parser.classify import StatementKind
+from ..parser.clauses import parse_sort_change
+from ..parser.lexer import significant
+from ..parser.literals import selects_literals
+from ..parser.names import folded, name_at
+from ..parser.statement import Statement
+from ..parser.table_lists import dropped_names
+from ..parser.target import name_of_target
+from .uncommitted_ddl import is_own, used_names
+
+if TYPE_CHECKING:
+    from ..catalog.model import Catalog, Table
+    from ..catalog.table_options import TableOptions
+    from ..gateway.gateway import Gateway
+    from .context import Context
+
+
+REFRESHING = '"refresh of a materialized view"'
+"""The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
+_MAY_DEFINE = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
+_DESCRIBES = re.compile(r"(?i)\s*(?:desc|describe|show)\s")
+_MAY_READ = frozenset(
+    {
+        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.COPY_TO, StatementKind.CREATE_TABLE),
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+    }
+)
+
+
+def is_guarded(context: Context, table: Table) -> bool:
+    """Whether `check_write` has anything to check."""
+    catalog = context.gateway.catalog
+    is_view = table.key in catalog.options and bool(catalog.options[table.key].query)
+    return is_view or (not context.is_subscriber and catalog.subscription_of(table.key) is not None)
+
+
+def check_write(context: Context, table: Table, sql: str) -> None:
+    """Before DML, also that of a trigger or a foreign key."""
+    if not is_guarded(context, table):
+        return
+    if (owner := context.gateway.catalog.subscription_of(table.key)) is not None:
+        raise OperationalError(
+            f'cannot write to table "{table.name}", which subscription "{owner.name}" maintains',
+            sqlstate="55000",
+            hint="Write to the publisher instead. DROP SUBSCRIPTION makes its tables writable.",
+        )
+    if REFRESHING not in sql:
+        raise ProgrammingError(
+            f'cannot change materialized view "{table.name}"',
+            sqlstate="42809",
+            hint="Change the tables that it reads, and run REFRESH MATERIALIZED VIEW.",
+        )
+    check_owns(context, table.key)
+
+
+def check_owns(context: Context, key: tuple[str, str]) -> None:
+    """Before a refresh."""
+    control = context.gateway.access
+    if control.has_users and not control.may_everything(context.client):
+        role = control.check_same(context.client)
+        if not control.rules.owns(role.name, (RELATION, *key)):
+            raise ProgrammingError(f'must be owner of materialized view "{key[1]}"', sqlstate="42501")
+
+
+def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
+    """With whose privileges its options are carried out."""
+    name = gateway.catalog.access.owners.get((RELATION, *table.key), "")
+    if not name and options.is_trusted:
+        return Client()
+    return Client(name, "jobs", identity=gateway.access.identity_of(name) if name else "")
+
+
+def check_statement(context: Context, statement: Statement) -> None:
+    """Before any statement, if the catalog has subscriptions or table options."""
+    catalog = context.gateway.catalog
+    if _MAY_DEFINE.match(statement.written) and not statement.is_temporary:
+        _check_references(context, statement)
+        _check_mirrors(context, statement)
+        if statement.kind is StatementKind.CREATE_TABLE:
+            for key in _keys(context, statement):
+                _check_replaceable(catalog, key)
+    options = catalog.options if is_own(context, catalog) else committed_options(catalog)
+    if empty := {key for key, one in options.items() if not one.is_populated}:
+        _check_populated(context, statement, empty)
+
+
+def _check_references(context: Context, statement: Statement) -> None:
+    """A copy or a refresh deletes all rows, which a foreign key would prevent or pass on."""
+    lexemes = significant(statement.text)
+    for at, lexeme in enumerate(lexemes):
+        found = name_at(lexemes, at + 1) if lexeme.upper == "REFERENCES" else None
+        if found and (table := context.gateway.find_listed(found[0])) and is_guarded(context, table):
+            raise ProgrammingError(
+                f'a foreign key cannot refer to "{table.name}", which is a mirror or a materialized view',
+                sqlstate="42809",
+                position=lexeme.start + 1,
+            )
+
+
+def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
+    """The options would apply to rows that they were not meant for."""
+    if (options := catalog.options.get(key)) is not None:
+        raise ProgrammingError(
+            f'cannot replace "{key[1]}" because it {"is a materialized view" if options.query else "has a TTL"}',
+            sqlstate="42809",
+            hint="Drop it first." if options.query else f"Run ALTER TABLE {key[1]} RESET (ttl) first.",
+        )
+
+
+def _check_populated(context: Context, statement: Statement, empty: set[tuple[str, str]]) -> None:
+    """Uses are told by names without schemas, so one that another table has too is let through."""
+    if (
+        statement.kind not in _MAY_READ
+        or selects_literals(statement.text)
+        or _DESCRIBES.match(statement.text)
+    ):
+        return
+    names = {name for _, name in empty}
+    if REFRESHING in statement.written or statement.kind is StatementKind.CREATE_TABLE:
+        names.discard(folded((name_of_target(statement.text) or ("",))[-1]))
+    for name in used_names(context, statement, names):
+        if all(
+            table.key in empty for table in context.gateway.catalog.listed_tables() if table.key[1] == name
+        ):
+            raise OperationalError(
+                f'materialized view "{name}" has not been populated',
+                sqlstate="55000",
+                hint="Use the REFRESH MATERIALIZED VIEW command.",
+            )
+
+
+def _check_mirrors(context: Context, statement: Statement) -> None:
+    """Columns of a mirror may be altered while the subscription is disabled or has stopped."""
+    catalog = context.gateway.catalog
+    if context.is_subscriber or not catalog.subscriptions or parse_sort_change(statement.text) is not None:
+        return
+    words = [lexeme.upper for lexeme in significant(statement.text)]
+    keeps_table = statement.kind is StatementKind.ALTER and ("RENAME", "TO") not in pairwise(words)
+    for key in _keys(context, statement):
+        if (owner := catalog.subscription_of(key)) is None:
+            continue
+        can_be_allowed = keeps_table and key in owner.keys
+        if owner.is_active or not can_be_allowed:
+            raise ProgrammingError(
+                f'cannot {words[0].lower()} this object because subscription "{owner.name}" maintains table "{key[1]}"',
+                sqlstate="2BP01",
+                hint=f"Run ALTER SUBSCRIPTION {owner.name} DISABLE first."
+                if can_be_allowed
+                else "Drop the subscription first, or remove the table from the publication and refresh it.",
+            )
+
+
+def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
+    """Of the tables that a statement may alter, drop, replace, or give a trigger."""
+    kind, what, name = statement.kind, statement.object_kind, name_of_target(statement.text)
+    if kind is StatementKind.DROP and what == "SCHEMA":
+        return [
+            table.key
+            for table in context.gateway.catalog.listed_tables()
+            if name and table.key[0] == folded(name[-1])
+        ]
+    if kind is StatementKind.DROP and what == "TABLE":
+        names = dropped_names(statement.text) or [name or ("",)]
+    elif kind is StatementKind.ALTER or (kind, what) == (StatementKind.CREATE_DEFINITION, "TRIGGER"):
+        names = [name or ("",)]
+    else:
+        names = [name] if name and kind is StatementKind.CREATE_TABLE and statement.or_replace else []
+    visible = (one for one in names if one[1:] or folded(one[0]) not in context.temporaries)
+    return [table.key for one in visible if (table := context.gateway.find_listed(one)) is not None]

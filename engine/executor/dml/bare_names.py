@@ -1,0 +1,98 @@
+"""Bare names in the clauses of a MERGE for rows without a partner: they mean the columns of the one side that there is.
+
+At the gateway the expressions of all clauses stand in one query, beside both sides, where a name that both have would
+be ambiguous. DuckDB's parser tells where such names are.
+Leaves to others: names inside subqueries, which these may explain themselves (`name_capture.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import accumulate
+from typing import Any
+
+from ...parser.dml import ChangeParts, Match, relation_name
+from ...parser.reader import Piece
+from ...storage import duck
+from ...types import quote_identifier
+from .volatility import is_value_word
+
+SOURCE_ROW = "duckraft source row"
+"""A struct with the columns of a source that is a join, and so has no name to put in front of them."""
+
+
+def qualifiers(
+    connection: duck.Connection, parts: ChangeParts, alias: str, columns: Sequence[str]
+) -> dict[int, str]:
+    """What must stand in front of names: by their offsets in the statement, the relation that they belong to.
+
+    alias: of the target. columns: the names of its columns; others are not ambiguous.
+    """
+    source = None if parts.source is None else relation_name(parts.source.text)
+    relations = {Match.BY_TARGET: source or SOURCE_ROW, Match.BY_SOURCE: alias}
+    known = {column.lower() for column in columns}
+    found: dict[int, str] = {}
+    for match, relation in relations.items():
+        pieces = [
+            piece
+            for clause in parts.clauses
+            if clause.match is match
+            for piece in (clause.condition, clause.message, *clause.values)
+            if piece is not None
+        ]
+        for offset, names in _column_names(connection, pieces):
+            qualified = len(names) > 1 and names[0].lower() == relation.lower()
+            if names[0].lower() in known and not qualified and not is_value_word(names[0]):
+                found[offset] = f"{quote_identifier(relation)}."
+    return found
+
+
+def with_qualifiers(piece: Piece, qualifiers: Mapping[int, str]) -> list[Piece]:
+    """The piece with what must stand in front of its names."""
+    start = piece.offset
+    if start is None:
+        return [piece]
+    pieces: list[Piece] = []
+    position = 0
+    for offset in sorted(offset for offset in qualifiers if start <= offset < start + len(piece.text)):
+        pieces.append(Piece(piece.text[position : offset - start], start + position))
+        pieces.append(Piece(qualifiers[offset], None))
+        position = offset - start
+    return [*pieces, Piece(piece.text[position:], start + position)]
+
+
+def _column_names(connection: duck.Connection, pieces: Sequence[Piece]) -> Iterator[tuple[int, list[str]]]:
+    """The names of columns in some expressions, outside of subqueries: their offsets and their parts."""
+    if not pieces:
+        return
+    texts = [f"({piece.text}\n), ".encode() for piece in pieces]
+    sql = b"SELECT " + b"".join(texts)
+    starts = list(accumulate(map(len, texts), initial=len(b"SELECT ")))
+    asked = "SELECT system.main.json_serialize_sql(?::VARCHAR)"
+    tree = json.loads(duck.rows(connection, asked, [sql.decode().removesuffix(", ")])[0][0])
+    for location, names in _references(tree.get("statements", []), frozenset()):
+        number = max(number for number, start in enumerate(starts) if start <= location)
+        offset = pieces[number].offset
+        before = sql[starts[number] + 1 : location].decode()
+        if offset is not None:
+            yield offset + len(before), names
+
+
+def _references(node: Any, hidden: frozenset[str]) -> Iterator[tuple[int, list[str]]]:
+    """(place in bytes, parts) of each column's name in a part of DuckDB's tree. hidden: parameters of lambdas."""
+    if isinstance(node, list):
+        for one in node:
+            yield from _references(one, hidden)
+    if not isinstance(node, dict) or node.get("class") == "SUBQUERY":
+        return
+    if node.get("class") == "COLUMN_REF":
+        if node["column_names"][0].lower() not in hidden:
+            yield node["query_location"], node["column_names"]
+        return
+    if node.get("class") == "LAMBDA":
+        parameters = {names[0].lower() for _, names in _references(node["lhs"], frozenset())}
+        yield from _references(node["expr"], hidden | parameters)
+        return
+    for value in node.values():
+        yield from _references(value, hidden)

@@ -1,0 +1,98 @@
+"""Which loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.model import Table
+from ...gateway.connections.reach import sayer
+from ...gateway.participants.lookup import participant_of
+from ...gateway.participants.unique_checks import takes_batches
+from ...lazy import regex
+from ...parser.classify import StatementKind
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import InsertParts, parse_insert
+from ...parser.isolation import Isolation
+from ...parser.statement import Statement
+from ...storage.rows import HANDED_IN
+from ..context import Context
+from .conflict import computed_conflict
+from .job import without_returning
+from .keys.conflicts import kept_conflict
+from .write_target import WriteTarget
+
+_NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
+_HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{HANDED_IN}"\)$)')
+"""A coordinator's rows for a group begin so."""
+_SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
+
+
+def as_batch(
+    context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
+) -> tuple[WriteTarget, ...]:
+    """Return the targets of a statement, marked as a batch if it can be one. Raises errors.Error."""
+    if len(targets) != 1 or targets[0].keys is not None or not _has_only_parents(context, targets[0]):
+        return targets
+    table, transaction = targets[0].table, context.connections.transactions.open()
+    isolation = context.default_isolation if transaction.implicit else transaction.isolation
+    if (
+        isolation is not Isolation.READ_COMMITTED
+        or transaction.defines
+        or not takes_batches(context.gateway, table)
+    ):
+        return targets
+    read = source_tables(context, statement)
+    # Rows that depend on the target's, such as max(id) + 1, must not be computed by two statements at once.
+    if read is None or table.key in read:
+        return targets
+    parts = (
+        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
+    )
+    if parts is not None and parts.resolves and not _resolves_on_shards(context, table, parts):
+        return targets
+    if table.is_reference and (table.is_distributed or (parts is not None and parts.is_values)):
+        return targets
+    return (replace(targets[0], shards=table.homes, is_batch=True, reads_tables=bool(read)),)
+
+
+def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:
+    """Return the keys of the tables from which a load may take its rows; None if unknown, or if it is no load."""
+    if statement.kind is StatementKind.COPY_FROM:
+        return set()
+    parts = (
+        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
+    )
+    if parts is None or context.has_own_macros:
+        return None
+    catalog = context.gateway.placed
+    text = f"{_HANDED_IN.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
+    if not context.gateway.calls_macro(text):  # Columns and strings before that may have a table's name.
+        text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
+    says = sayer(text, catalog)
+    if any(map(says, context.temporaries)):  # One may be a view.
+        return None
+    return {key for key in catalog.tables if says(key[1])}
+
+
+def _has_only_parents(context: Context, target: WriteTarget) -> bool:
+    """Return whether the checks that follow a load need no newer snapshot of its table than its writers have.
+
+    In a transaction block, and so in a group, each check would repeat the load on a new one.
+    """
+    breaks, table = target.breaks, target.table
+    return not breaks or (
+        target.change.only_inserts
+        and not (breaks.uniques or table.is_distributed)
+        and context.connections.transactions.explicit is None
+        and all(link.parent.table.key != table.key for link in breaks.parents)
+    )
+
+
+def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:
+    gateway = context.gateway
+    return (
+        bool(table.shard_key)
+        and not kept_conflict(gateway, table, parts)
+        and participant_of(gateway, context.connections, table).can_evaluate(without_returning(parts.tail))
+        and computed_conflict(gateway, table, parts) is None
+    )

@@ -1,0 +1,207 @@
+"""DML statements, each in the session's transaction or in one of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, nullcontext
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...admin.system_tables.population import fill_system_tables
+from ...errors import NotSupportedError
+from ...gateway.participants.markers import LOCKED, is_coordinator
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.isolation import Isolation
+from ...parser.statement import Statement
+from ...parser.target import name_of_target
+from ...parser.writable_ctes import changes_within
+from ...storage.returning import WantsExact
+from ...types import Parameters
+from .. import derived_tables, last_value
+from ..context import Context
+from ..queries.own_rows import changing_own
+from ..queries.row_numbers import with_rowids
+from ..used_tables import lock_used
+from .temporary import is_about_temporary, note_change
+
+if TYPE_CHECKING:
+    from .write_target import WriteTarget
+
+_RUN_NOTHING = frozenset(
+    {StatementKind.PREPARED, StatementKind.CREATE_DEFINITION, StatementKind.MATERIALIZED}
+)
+"""Kinds that only keep the statement which they have in them."""
+
+
+def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
+    from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
+    from .events import has_steps
+    from .point.execution import accept
+    from .shapes import WriteShapes
+
+    sql = statement.text
+    fill_system_tables(context.gateway, sql)
+    transactions = context.connections.transactions
+    is_outermost = transactions.current is transactions.explicit or transactions.is_remote
+    with transactions.changing(sql) as transaction:
+        transaction.check_may_write(statement.kind.value.upper())
+        lock_used(context, statement)
+        if not has_steps(context, statement):
+            with keys_drawn(context, statement) as keyed:
+                result = _run(context, keyed, parameters, may_batch=is_outermost)
+            accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
+            if not context.has_own_macros:
+                context.gateway.shared(WriteShapes).learn(sql, parameters)
+            return result
+        if transaction.implicit:
+            transaction.is_counted = False  # Another one takes its place.
+    from .triggers import fire
+
+    return fire(context, statement, parameters, step)
+
+
+def has_changes_within(context: Context, statement: Statement) -> bool:
+    """Whether a statement has changes in a WITH that DuckDB cannot make itself: it changes a table of the catalog."""
+    sql = statement.text
+    found = [sql[one.start : one.end] for one in changes_within(sql)]
+    if not found or statement.kind in _RUN_NOTHING:
+        return False
+    names = [name_of_target(text) for text in (*found, sql) if not is_about_temporary(context, text)]
+    return any(name and context.gateway.find_placed(name) is not None for name in names)
+
+
+def change_within(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Statement, Parameters], Result],
+) -> Result:
+    """Run a statement that `has_changes_within`. run: runs what is left of it without them."""
+    from .triggers import run_within
+
+    return run_within(context, statement, parameters, step, run)
+
+
+def with_native_changes(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+    """Run a statement whose WITH may change temporary or attached tables, which DuckDB does itself."""
+    sql = statement.text
+    found = changes_within(sql) if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
+    for one in found:
+        note_change(context, sql[one.start : one.end])
+    result = run()
+    if found:  # DuckDB would roll the changes back if the client closed the result before its last row.
+        result.complete(context.gateway.scratch.path)
+    return result
+
+
+def step(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+) -> Result:
+    """Run one of several changes of a statement, as `steps.Step` says."""
+    from .drawn_values import keys_drawn
+
+    fill_system_tables(context.gateway, statement.text)
+    with keys_drawn(context, statement) as keyed:
+        return _run(context, keyed, parameters, wants, old_rows)
+
+
+def _run(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+    *,
+    may_batch: bool = False,
+) -> Result:
+    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing.
+
+    may_batch: whether it is a whole statement, so that its rows may stay in the write sets.
+    """
+    from ...gateway.participants.lookup import participant_of
+    from . import dml
+    from .batch_targets import as_batch
+    from .keys.enforcement import keeping
+    from .keys.lock_scope import narrowed
+    from .returning import exactly, wants_exact
+    from .targets import WriteTargets
+
+    sql, gateway, connections = statement.text, context.gateway, context.connections
+    with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
+        transaction.check_may_write(statement.kind.value.upper())
+        last_value.before_write(context, statement)
+        targets = context.gateway.shared(WriteTargets).of(statement, parameters)
+        for target in targets:
+            derived_tables.check_write(context, target.table, sql)
+        targets = narrowed(context, statement, parameters, targets)
+        if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
+            targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
+        if may_batch:
+            targets = as_batch(context, statement, targets)
+        context.execution.shards = {
+            shard for target in targets if not target.table.is_distributed for shard in target.shards
+        }
+        table = targets[0].table if targets else None
+        if (context.has_own_state or gateway.sequences.may_draw(sql)) and "returning" in sql.lower():
+            _refuse_draws_in_returning(context, sql, is_listed=table is not None)
+        if context.gateway.makes_changes and (
+            transaction.isolation is Isolation.SERIALIZABLE
+            or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
+        ):
+            _lock_read(context, sql, targets)
+        for some in _by_participant(targets):
+            participant = participant_of(gateway, connections, some[0].table if some else None)
+            stack.enter_context(participant.writing(some))
+        if table is None:
+            note_change(context, sql)
+        if connections.remote is not None:
+            statement, parameters = stack.enter_context(
+                connections.remote.fetching(statement, parameters, table)
+            )
+        exact = connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
+
+        def run() -> Result:
+            reads_here = table is None or (targets[0].reads_tables and not table.is_distributed)
+            with changing_own(context) if reads_here else nullcontext():
+                worded = statement.in_words(with_rowids(context, statement.text))
+                return dml.run(gateway, connections, worded, parameters, targets, old_rows)
+
+        result = keeping(context, targets, run, change)
+        return result if exact is None or wants is not None else exactly(result)
+
+
+def _refuse_draws_in_returning(context: Context, sql: str, *, is_listed: bool) -> None:
+    """For what `is_returned_here` cannot take. is_listed: whether the table is one of the catalog."""
+    from .events import drawing
+    from .job import without_returning
+
+    texts = drawing(context, sql[len(without_returning(sql)) :])
+    if any(is_listed or context.gateway.sequences.advances_any(text) for text in texts):
+        raise NotSupportedError(
+            "nextval and setval are not supported in RETURNING of this statement",
+            hint="Store the value in a column and return that, or call the function in a separate statement.",
+        )
+
+
+def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
+    """The local targets and the distributed ones: a TRUNCATE may have both."""
+    kinds = sorted({one.table.is_distributed for one in targets})
+    return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
+
+
+def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
+    """Keep what a change reads besides the rows that it writes as it is, to the end of the transaction."""
+    from ...gateway.connections.reach import reached
+
+    if targets and all(target.keys is not None for target in targets):
+        return  # Such a change reads nothing else.
+    catalog = context.gateway.catalog
+    context.connections.transactions.lock_read(
+        (table, shard) for table in reached(sql, catalog, catalog.ready_tables()) for shard in table.homes
+    )

@@ -1,0 +1,405 @@
+"""Changes that no shard can make alone: computed at the gateway as one query, then carried to the shards row by row.
+
+The query reads the target with each row's shard and DuckDB's number for it, joins what the statement joins, and gives
+for every row to change its identity, the step that changes it and the new values, in the user's own text. All the rest
+of the statement reads the gateway's views, and so the rows as they were before it.
+Promises: DuckDB judges the user's own statement first, on an empty stand-in of the target, so that it refuses what it
+would refuse and its messages have its positions.
+Leaves to others: bringing the rows to the shards (`staged_change.py`), MERGE's steps (`merge.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field, replace
+
+from ...catalog.model import Table
+from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
+from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
+from ...gateway.composed import Composed, check, execute, shown_as
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.participants.interface import ROW, SHARD, Participant
+from ...gateway.participants.lookup import participant_of
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.dml import Action, ChangeParts, takes_all_columns, unqualified
+from ...parser.lexer import significant
+from ...parser.reader import Piece
+from ...sharding import SpreadStrategy
+from ...storage import duck
+from ...types import Parameters, quote_identifier
+from .bare_names import with_qualifiers
+from .identity import SEEN, Identity, identity_of, old_name
+from .job import no_shard
+from .name_capture import with_whole_rows
+from .staged_change import (
+    PLACE,
+    STEP,
+    StagedChange,
+    Step,
+    apply,
+    staging_table,
+    value_name,
+    ways_of,
+)
+
+_STAND_IN = "__duckraft_target"
+_TWICE = (
+    "MERGE INTO command cannot affect the same target row more than once. A target row matched more than one source "
+    "row; ensure the source rows are deduplicated or the ON condition is unique."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Assigned:
+    """The new value of a column: the pieces of its expression."""
+
+    column: str
+    value: tuple[Piece, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Computed:
+    """A step, and for an UPDATE or INSERT the values of its columns, in their order."""
+
+    step: Step
+    values: tuple[Assigned, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """The table that a change is about, as its statement sees it.
+
+    shards: those whose rows it can change. identity: of its rows. text: the statement's, with its parameters numbered.
+    qualifiers: what must stand in front of bare names, by their offsets in the text. keeps_old: whether its rows are
+    staged with all their old values.
+    """
+
+    table: Table
+    alias: str
+    shards: tuple[int, ...]
+    described: Described
+    identity: Identity
+    participant: Participant
+    text: str
+    parts: ChangeParts
+    qualifiers: Mapping[int, str] = field(default_factory=dict)
+    keeps_old: bool = False
+
+    @property
+    def columns(self) -> tuple[Insertable, ...]:
+        """The columns that can be inserted into."""
+        return self.described.insertable
+
+    @property
+    def text_beside(self) -> str:
+        """The statement's text without the name of the table that it changes."""
+        return f"{self.text[: self.parts.target_start]} {self.text[self.parts.target_end :]}"
+
+    def own(self, piece: Piece) -> list[Piece]:
+        """The user's piece, in which the target goes by its alias alone, and bare names by what they mean."""
+        pieces = with_qualifiers(piece, self.qualifiers) if self.qualifiers else [piece]
+        if self.parts.alias is not None:
+            return pieces
+        return [part for one in pieces for part in unqualified(one, self.table.schema, self.table.name)]
+
+    def assigned(self, column: str, value: Piece | None) -> Assigned:
+        """The value that an assignment gives, the user's or the default. DuckDB has passed the column."""
+        known = next(one for one in self.columns if one.column.name.lower() == column.lower())
+        if value is not None:
+            return Assigned(known.column.name, tuple(self.own(value)))
+        return Assigned(known.column.name, (Piece(known.default or "NULL", None),))
+
+
+def target_of(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    parts: ChangeParts,
+    text: str,
+    shards: Sequence[int],
+    parameters: Parameters,
+) -> Target:
+    """The target of a statement in which DuckDB finds nothing wrong. Raises errors.Error.
+
+    NotSupportedError if its rows cannot be numbered.
+    """
+    described = described_columns(gateway, table)
+    # Conditions that no shard can meet are still judged, by one that then finds no row.
+    identity = identity_of(gateway, table, [one.column for one in described.insertable])
+    identity = replace(identity, by_number="rowid" in text.lower())
+    alias = parts.alias or table.name
+    parts = with_whole_rows(parts, alias, [column.name for column in table.columns])
+    participant = participant_of(gateway, connections, table)
+    keeps_old = connections.transactions.keys.on_staged is not None
+    target = Target(
+        table, alias, tuple(shards) or (0,), described, identity, participant, text, parts, {}, keeps_old
+    )
+    _check_no_row_numbers(target)
+    _judge(connections, target, parameters)
+    return target
+
+
+def _judge(connections: SessionConnections, target: Target, parameters: Parameters) -> None:
+    """Have DuckDB say what is wrong with the user's statement, if anything is. Raises errors.Error."""
+    parts = target.parts
+    text = target.text
+    alias = f" AS {quote_identifier(target.alias)}" if parts.alias is None else ""
+    rest = target.own(Piece(text[parts.target_end :], parts.target_end))
+    pieces: list[tuple[str, int | None]] = [
+        (text[: parts.target_start], 0),
+        (f"temp.{_STAND_IN}{alias}", None),
+        *((piece.text, piece.offset) for piece in rest),
+    ]
+    connection = connections.gateway
+    made = stand_in(connection, target.table, target.described, _STAND_IN)
+    with made, shown_as(_STAND_IN, target.table.name):
+        check(connection, Composed(tuple(pieces)), parameters)
+
+
+def change_rows(
+    connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
+) -> Result:
+    """Run an UPDATE or DELETE. Raises errors.Error; then no shard has changed.
+
+    old_rows: a table of the gateway's connection that gets the rows which change, as they were.
+    """
+    (clause,) = target.parts.clauses
+    values: tuple[Assigned, ...] = ()
+    if clause.action is Action.UPDATE:
+        columns = clause.columns or ()
+        values = tuple(target.assigned(*one) for one in zip(columns, clause.values, strict=True))
+    computed = step_of(target, 0, clause.action, values)
+    parts = target.parts
+    distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source else ""
+    numbered = target.participant.numbered(target.table, target.shards)
+    rows: list[Piece] = [
+        parts.prefix,
+        Piece(f"SELECT {distinct}{row_columns(target, '0')}", None),
+        *(piece for value in values for piece in value_column(target, 0, value)),
+        *old_values(target, [computed], is_whole=bool(old_rows)),
+        Piece(f" FROM ({numbered}) AS {quote_identifier(target.alias)}", None),
+    ]
+    if parts.source is not None:
+        rows += [Piece(", ", None), *target.own(parts.source)]
+    if parts.condition is not None:
+        rows += [Piece(" WHERE (", None), *target.own(parts.condition), Piece("\n)", None)]
+    with staging_table(connections.gateway) as stage:
+        stage_rows(connections, target, [computed], rows, stage, parameters)
+        result = carry(connections, target, [computed], stage, parameters)
+        if old_rows:
+            old = ", ".join(old_name(column.name) for column in target.table.columns)
+            duck.execute(connections.gateway, f"INSERT INTO {old_rows} SELECT {old} FROM {stage}")
+        return result
+
+
+def carry(
+    connections: SessionConnections,
+    target: Target,
+    computed: Sequence[Computed],
+    stage: str,
+    parameters: Parameters,
+) -> Result:
+    """Bring what `stage_rows` has written to the shards."""
+    more = _keep_one_of_each(connections.gateway, target, computed, stage)
+    if more:
+        connections.notices.append(
+            Notice(
+                f'some rows of "{target.table.name}" matched more than once and were updated from one match: '
+                f"{more:,} {('match' if more == 1 else 'matches')} had no effect",
+                sqlstate="01000",
+                hint="Ensure that FROM returns at most one row for each target row.",
+                severity="WARNING",
+            )
+        )
+    ways = ways_of(connections.gateway, stage)
+    if any(place is None for _, _, place in ways):
+        raise _not_placed(connections.gateway, target, computed, stage)
+    if (on_staged := connections.transactions.keys.on_staged) is not None:
+        on_staged([one.step for one in computed], stage)
+    returning = target.parts.returning
+    change = StagedChange(
+        target.parts.verb,
+        target.table,
+        target.alias,
+        stage,
+        tuple(one.step for one in computed),
+        target.identity,
+        target.participant,
+        target.shards[0],
+        tuple(one.column.name for one in target.columns),
+        tuple(target.own(returning)) if returning is not None else (),
+        parameters,
+    )
+    return apply(connections, change, ways, more if returning is None else 0)
+
+
+def stage_rows(
+    connections: SessionConnections,
+    target: Target,
+    computed: Sequence[Computed],
+    rows: Iterable[Piece],
+    stage: str,
+    parameters: Parameters,
+) -> None:
+    """Write the rows of a query into the table `stage`, with the shard where each belongs afterwards.
+
+    rows: gives SHARD, ROW, STEP and the columns of `value_column` and `old_values`; rows without a step are left out.
+    """
+    place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
+    pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
+    query = Composed(tuple((piece.text, piece.offset) for piece in pieces))
+    with target.participant.reading(query, parameters, target.text_beside) as source:
+        create = f"CREATE OR REPLACE TABLE {stage} AS SELECT *, {place} FROM ("
+        execute(connections.gateway, Composed(((create, None), *source.pieces, (")", None))), parameters)
+
+
+def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
+    """A step with its values. An INSERT gets the defaults of what it leaves out, once for all shards."""
+    given = {value.column for value in values}
+    if action is Action.INSERT:
+        values = [
+            *values,
+            *(
+                target.assigned(one.column.name, None)
+                for one in target.columns
+                if one.column.name not in given and (one.default or one.column.name in target.table.shard_key)
+            ),
+        ]
+    key = {name.lower() for name in target.table.shard_key}
+    moves = action is Action.UPDATE and any(value.column.lower() in key for value in values)
+    columns = tuple(value.column for value in values)
+    return Computed(Step(number, action, columns, moves), tuple(values))
+
+
+def row_columns(target: Target, step: str) -> str:
+    """The columns of a query of rows that say which row, and which step changes it. step: SQL of its number."""
+    alias = quote_identifier(target.alias)
+    return f"{alias}.{SHARD}, {alias}.{ROW}, {step} AS {STEP}"
+
+
+def value_column(target: Target, number: int, value: Assigned, step: Sequence[Piece] = ()) -> list[Piece]:
+    """One more column, with a new value. step: which one a row has; the value is not computed for rows of others."""
+    kind = column_of(target.table, value.column).type
+    before = [Piece("CASE ", None), *step, Piece(f" WHEN {number} THEN ", None)] if step else []
+    after = " END" if step else ""
+    return [
+        Piece(", ", None),
+        *before,
+        Piece("CAST((", None),
+        *value.value,
+        Piece(f"\n) AS {kind}){after} AS {value_name(number, value.column)}", None),
+    ]
+
+
+def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool = False) -> list[Piece]:
+    """The columns with the row as it was: what says which row it is, and all of it if a step may take it elsewhere.
+
+    is_whole: all of it anyway, with what is generated.
+    """
+    moves = any(one.step.moves for one in computed)
+    names = tuple(one.column.name for one in target.columns) if moves else target.identity.names
+    if is_whole or target.keeps_old:
+        names = tuple(column.name for column in target.table.columns)
+    alias = quote_identifier(target.alias)
+    seen = [Piece(f", {alias}.{ROW} AS {SEEN}", None)] if target.identity.by_number else []
+    return [
+        *seen,
+        *(Piece(f", {alias}.{quote_identifier(name)} AS {old_name(name)}", None) for name in names),
+    ]
+
+
+def _key_columns(table: Table, step: Step) -> list[str]:
+    """The staged columns that hold the shard key of a row after `step`."""
+    return [
+        value_name(step.number, name) if name in step.columns else old_name(name) for name in table.shard_key
+    ]
+
+
+def _place(target: Target, computed: Sequence[Computed]) -> str:
+    """SQL for the shard where a row belongs after its step."""
+    table, cases = target.table, []
+    for one in computed:
+        step = one.step
+        if step.action is Action.INSERT and isinstance(table.strategy, SpreadStrategy):
+            dealt = target.participant.turn(table)
+            place = f"(system.main.row_number() OVER () - 1 + {dealt}) % {table.strategy.shard_count}"
+        elif step.action is Action.INSERT and not table.shard_key:
+            place = "0"
+        elif step.action is Action.INSERT or step.moves:
+            place = table.strategy.shard_sql(_key_columns(table, step))
+        else:
+            continue
+        cases.append(f"WHEN {step.number} THEN {place}")
+    return f"CASE {STEP} {' '.join(cases)} ELSE {SHARD} END" if cases else SHARD
+
+
+def _not_placed(
+    connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
+) -> NoShardError:
+    """The error for a row that has no shard after its step."""
+    steps = {one.step.number: one.step for one in computed}
+    lost = f"FROM {stage} WHERE {PLACE} IS NULL"
+    step = steps[duck.rows(connection, f"SELECT {STEP} {lost} LIMIT 1")[0][0]]
+    keys = ", ".join(_key_columns(target.table, step))
+    key = duck.rows(connection, f"SELECT {keys} {lost} AND {STEP} = {step.number} LIMIT 1")[0]
+    return no_shard(target.table, key)
+
+
+def _keep_one_of_each(
+    connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
+) -> int:
+    """A row that an UPDATE finds several times is changed by the last that it finds; a MERGE must not find one.
+
+    Returns how many others were found, which DuckDB counts, too. A MERGE is refused as in PostgreSQL and by the SQL
+    standard; DuckDB 2.0.1 takes any of the matches.
+    """
+    if target.parts.source is None or not any(one.step.action is not Action.INSERT for one in computed):
+        return 0
+    again = f"SELECT 1 FROM {stage} WHERE {SHARD} IS NOT NULL AND {_changes(computed)}"
+    if not duck.rows(connection, f"{again} GROUP BY {SHARD}, {ROW} HAVING count(*) > 1 LIMIT 1"):
+        return 0
+    if target.parts.verb == "MERGE":
+        raise ProgrammingError(_TWICE, sqlstate="21000")
+    last = f"SELECT system.main.max(rowid) FROM {stage} GROUP BY {SHARD}, {ROW}"
+    return int(duck.rows(connection, f"DELETE FROM {stage} WHERE rowid NOT IN ({last})")[0][0])
+
+
+def _changes(computed: Sequence[Computed]) -> str:
+    numbers = [str(one.step.number) for one in computed if one.step.action is not Action.INSERT]
+    return f"{STEP} IN ({', '.join(numbers)})"
+
+
+def _check_no_row_numbers(target: Target) -> None:
+    """Refuse what would see the row numbers of a shard, or the columns that we put beside the user's."""
+    names = [column.name for column in target.table.columns]
+    if any(name.lower() == "rowid" for name in names):
+        raise NotSupportedError(
+            f'cannot identify rows of table "{target.table.name}" across shards because it has a column '
+            "named rowid",
+            hint="Rename the column, or use conditions on this table only that include its shard key.",
+        )
+    returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
+    if (target.table.is_distributed or target.table.placements[1:]) and any(
+        one.identifier.lower() == "rowid" for one in returned
+    ):
+        raise NotSupportedError(
+            "RETURNING rowid is not supported for a table with multiple shards",
+            hint="Return a key column instead.",
+        )
+    for piece in _expressions(target.parts):
+        if piece.offset is not None and takes_all_columns(piece.text, target.alias, names):
+            raise NotSupportedError(
+                f'cannot reference all columns of "{target.alias}" at once in a cross-shard write',
+                hint="List the columns explicitly.",
+                position=piece.offset + 1,
+            )
+
+
+def _expressions(parts: ChangeParts) -> Iterable[Piece]:
+    """The user's expressions that are computed at the gateway beside the target."""
+    found = [parts.condition]
+    for clause in parts.clauses:
+        found += [clause.condition, clause.message, *clause.values]
+    return (piece for piece in found if piece is not None)

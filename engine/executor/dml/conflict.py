@@ -1,0 +1,171 @@
+"""INSERT … ON CONFLICT DO UPDATE that the shards cannot do alone.
+
+If it sets the shard key, a row in conflict may have to move to another shard. If it could give something else when it
+runs again, as with `random()`, the gateway works out the values.
+
+Promises: what DuckDB does: of several new rows with one key the first counts, bare names mean the target's columns.
+Leaves to others: every other ON CONFLICT, which each shard resolves for its own rows (`insert.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+from dataclasses import replace
+
+from ...catalog.model import KeyKind, Table
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.columns import Insertable, insertable_columns
+from ...gateway.composed import at_position
+from ...gateway.connections import SessionConnections
+from ...gateway.constraints.enforced_keys import Key, key_of
+from ...gateway.gateway import Gateway
+from ...gateway.participants.unique_checks import keys_on_shards
+from ...gateway.participants.upserts import Resolution, merge_sql, replacing, same_key
+from ...gateway.results.result import Result
+from ...parser.determinism import is_replayable_expression
+from ...parser.insert import ConflictUpdate, InsertParts, parse_conflict
+from ...parser.lexer import significant
+from ...parser.parameters import parameters_in
+from ...storage import duck
+from ...types import Parameters, quote_identifier
+from .duplicate_keys import repeated_rows, tell_repeated
+from .job import without_returning
+from .keys.conflicts import keep_first
+from .merge import run_merge
+from .replayability import own_names, unsteady_defaults
+from .returning_order import in_order, without_mark
+
+
+def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
+    """The ON CONFLICT DO UPDATE of an INSERT, if it sets the shard key."""
+    conflict = parse_conflict(parts.tail)
+    key = {name.lower() for name in table.shard_key}
+    if conflict is None or not any(column.lower() in key for column in conflict.columns):
+        return None
+    return conflict
+
+
+def computed_conflict(
+    gateway: Gateway, table: Table, parts: InsertParts, *, is_needed: bool = False
+) -> ConflictUpdate | None:
+    """The ON CONFLICT DO UPDATE of an INSERT, if the gateway must compute what it does. Raises NotSupportedError.
+
+    is_needed: it must for a reason of the caller's.
+    """
+    clause = without_returning(parts.tail)
+    if any(lexeme.upper == "DEFAULT" for lexeme in significant(clause)):
+        is_needed = is_needed or bool(unsteady_defaults(gateway, insertable_columns(gateway, table)))
+    if not is_needed and is_replayable_expression(clause, own_names(gateway)):
+        return moving_conflict(table, parts)
+    conflict = parse_conflict(parts.tail)
+    if conflict is None:
+        raise NotSupportedError(
+            "this form of ON CONFLICT is not supported when the conflict cannot be resolved on a single shard",
+            hint="Assign each column separately: SET column = value.",
+        )
+    return conflict
+
+
+def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unsteady: Set[str]) -> InsertParts:
+    """INSERT OR REPLACE as the ON CONFLICT that it means, if it leaves out columns with these unsteady defaults.
+
+    Their values come with the rows then, and must not take the place of what is there.
+    """
+    if parts.verb != "INSERT OR REPLACE INTO" or parts.columns is None:
+        return parts
+    named = {name.lower() for name in parts.columns}
+    if all(name.lower() in named for name in unsteady):
+        return parts
+    return as_update(parts, (), _unique_columns(gateway, table))
+
+
+def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
+    """INSERT OR REPLACE as the ON CONFLICT that it means. columns: the table's. key: those of its one unique key."""
+    sets = replacing(parts.columns or [one.column.name for one in columns], key)
+    action = f"UPDATE SET {sets}" if sets else "NOTHING"
+    return replace(parts, verb="INSERT INTO", tail=f"ON CONFLICT DO {action} {parts.tail}")
+
+
+def told_by(gateway: Gateway, table: Table, parts: InsertParts, given: Sequence[str]) -> tuple[str, ...]:
+    """The columns that tell which row of the input one of RETURNING is, where DuckDB looks for conflicts.
+
+    given: those that the rows come with. What was inserted has them as they were; of a row that was updated, only the
+    columns of the conflict are known.
+    """
+    if not (parts.returning and parts.resolves):
+        return ()
+    if parts.ignores:
+        return tuple(given)
+    return conflict_columns(gateway, table, parts) or tuple(given)
+
+
+def run_conflict(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    columns: Sequence[Insertable],
+    parts: InsertParts,
+    conflict: ConflictUpdate,
+    rows: str,
+    parameters: Parameters,
+    kept: Key | None = None,
+) -> Result:
+    """Insert or update. Raises errors.Error.
+
+    rows: a temporary table with the rows to insert, whole. kept: the key of the conflict, if duckraft keeps it.
+    """
+    target = kept or key_of(gateway, table, conflict.target or _unique_columns(gateway, table))
+    mark = f"system.main.hash({', '.join(target.parts)})"
+    if conflict.returning:
+        conflict = replace(conflict, returning=f"{conflict.returning}, {mark}")
+    with at_position(None):
+        keep_first(connections.gateway, [target], rows)
+        on = same_key(table, parts.alias or table.name, target.parts, target.condition, target.exactly)
+        names = [quote_identifier(one.column.name) for one in columns]
+        resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)
+        sql = merge_sql(table, parts, names, rows, on, resolution)
+        result = run_merge(gateway, connections, table, sql, parameters_in(sql, parameters))
+        tag = f"INSERT 0 {result.rowcount}"
+        if not conflict.returning:
+            return Result((), tag, rowcount=result.rowcount)
+        marks = (found for (found,) in duck.rows(connections.gateway, f"SELECT {mark} FROM {rows}"))
+        returned = in_order(marks, without_mark(result.fetchall()))
+    return Result(result.columns[:-1], tag, rows=returned, rowcount=result.rowcount)
+
+
+def check_repeated(
+    connections: SessionConnections, gateway: Gateway, table: Table, parts: InsertParts, rows: str
+) -> None:
+    """Find rows that would update the same one. rows: a relation with those to insert, whole.
+
+    The first counts, which the user is told; in PostgreSQL's dialect that is a DataError (21000).
+    """
+    columns = conflict_columns(gateway, table, parts)
+    if columns:
+        tell_repeated(connections, table, columns, repeated_rows(connections.gateway, rows, columns))
+
+
+def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tuple[str, ...]:
+    """The columns in which rows are in conflict; none if they are neither named nor certain, which DuckDB refuses."""
+    conflict = parse_conflict(parts.tail)
+    if conflict is not None and conflict.target is not None:
+        return conflict.target
+    constraints = _unique_constraints(gateway, table)
+    return constraints[0] if len(constraints) == 1 else ()
+
+
+def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
+    """The columns of the table's one unique constraint. Raises ProgrammingError if it has none or several."""
+    found = _unique_constraints(gateway, table)
+    if len(found) != 1:
+        raise ProgrammingError(
+            f'ON CONFLICT is ambiguous: table "{table.name}" has {len(found)} unique constraints',
+            sqlstate="42000",
+            hint="Specify the columns of one constraint after ON CONFLICT.",
+        )
+    return found[0]
+
+
+def _unique_constraints(gateway: Gateway, table: Table) -> list[tuple[str, ...]]:
+    """The columns of each unique constraint."""
+    return [key.columns for key in keys_on_shards(gateway, table) if key.kind is not KeyKind.INDEX]

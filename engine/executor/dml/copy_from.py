@@ -1,0 +1,242 @@
+"""COPY … FROM a file: its rows are routed to the shards as they stream, in one pass over the file."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ...catalog.model import Table
+from ...errors import NotSupportedError
+from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
+from ...gateway.composed import Composed, at_position, check, numbered_from, shown_as
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.participants.statements import counted
+from ...gateway.results.result import Result, columns_of
+from ...lazy import dataclass
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import CopyParts, parse_copy
+from ...parser.lexer import Kind, significant
+from ...parser.parameters import check_parameters, parameters_in
+from ...storage import duck
+from ...types import Column, Parameters, quote_identifier, quote_string
+from .given_rows import with_defaults
+from .insert import load_all
+from .job import Load
+from .rejected_lines import telling_rejects, with_rejects
+from .write_target import WriteTarget
+
+_STAND_IN = "__duckraft_copied"
+_FORMATS_BY_ENDING = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
+_CSV_NAMES = {"delimiter": "delim", "null": "nullstr"}
+_CSV_LISTS = frozenset({"force_not_null"})
+"""Options whose value is a list of columns, written as one name or in parentheses."""
+
+
+@dataclass(frozen=True, slots=True)
+class CopiedFile:
+    """What a COPY … FROM reads. query: gives its rows. options: by name, with their SQL."""
+
+    file: str
+    kind: str
+    options: Mapping[str, str]
+    columns: Sequence[Column]
+    query: str
+
+
+def copied_file(
+    gateway: Gateway, connection: duck.Connection, text: str, parameters: Parameters
+) -> CopiedFile | None:
+    """That of a COPY … FROM with numbered parameters, if it is one. connection: the session's. Raises errors.Error."""
+    parts = parse_copy(text)
+    if parts is None:
+        return None
+    columns = filled_columns(gateway, connection, parts)
+    file, options = _file(parts.file, parameters), dict(parts.options)
+    kind = format_of(file, options)
+    return CopiedFile(file, kind, options, columns, _file_query(file, kind, dict(options), columns))
+
+
+def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyParts) -> Sequence[Column]:
+    """The columns that a file fills, of a table of the catalog or one that DuckDB alone knows. Raises errors.Error."""
+    table = gateway.find_placed(parts.name)
+    if table is not None:
+        given, count = _columns(table, described_columns(gateway, table).insertable, parts)
+        return given[:count]
+    listed = "*" if parts.columns is None else ", ".join(map(quote_identifier, parts.columns))
+    duck.execute(connection, f"SELECT {listed} FROM {'.'.join(map(quote_identifier, parts.name))} LIMIT 0")
+    return columns_of(connection)
+
+
+def run_copy(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
+    """Run a COPY … FROM. Raises errors.Error; then no shard has changed."""
+    numbered = number_parameters(sql)
+    parts = parse_copy(numbered)
+    table = gateway.find_placed(parts.name) if parts is not None else None
+    if parts is None or table is None:
+        duck.execute(connections.gateway, sql, parameters)
+        return counted(connections.gateway, "COPY")
+    check_parameters(numbered, parameters)
+    with numbered_from(sql):
+        described = described_columns(gateway, table)
+        rows = copied_rows(connections, table, described, numbered, parts, parameters)
+    with at_position(None), telling_rejects(connections, table, rows.options):
+        job = Load(table, tuple(column.name for column in rows.columns), rows.query, parameters)
+        result = load_all(gateway, connections, job, locked)
+    result.tag = f"COPY {result.rowcount}"
+    return result
+
+
+@dataclass(frozen=True, slots=True)
+class CopiedRows:
+    """What a COPY … FROM gives its table. query: the rows, with defaults. options: as `telling_rejects` takes them."""
+
+    columns: Sequence[Column]
+    query: str
+    options: Mapping[str, str]
+
+
+def copied_rows(
+    connections: SessionConnections,
+    table: Table,
+    described: Described,
+    text: str,
+    parts: CopyParts,
+    parameters: Parameters,
+) -> CopiedRows:
+    """Those of a statement with numbered parameters. Raises errors.Error for one that could not run."""
+    given, count = _columns(table, described.insertable, parts)
+    file = _file(parts.file, parameters)
+    kind = format_of(file, dict(parts.options))
+    _judge(connections, table, described, text, parts, file)
+    options = with_rejects(kind, dict(parts.options))
+    query = _file_query(file, kind, dict(options), given[:count])
+    return CopiedRows(given, with_defaults(given, count, described.insertable, query), options)
+
+
+def as_insert(
+    gateway: Gateway, connections: SessionConnections, text: str, parameters: Parameters, rows: str
+) -> tuple[str, str] | None:
+    """A COPY … FROM with numbered parameters as the query that reads its file, and an INSERT of the rows of `rows`.
+
+    None if it is about no table of the catalog. Raises errors.Error.
+    """
+    parts = parse_copy(text)
+    table = gateway.find_placed(parts.name) if parts is not None else None
+    if parts is None or table is None:
+        return None
+    check_parameters(text, parameters)
+    described = described_columns(gateway, table)
+    given, count = _columns(table, described.insertable, parts)
+    file = _file(parts.file, parameters)
+    _judge(connections, table, described, text, parts, file)
+    options = dict(parts.options)
+    query = _file_query(file, format_of(file, options), options, given[:count])
+    names = ", ".join(quote_identifier(column.name) for column in given[:count])
+    return query, f"INSERT INTO {'.'.join(map(quote_identifier, parts.name))} ({names}) {rows}"
+
+
+def _judge(
+    connections: SessionConnections,
+    table: Table,
+    described: Described,
+    text: str,
+    parts: CopyParts,
+    file: str,
+) -> None:
+    """Have DuckDB say whether the file has the columns that the statement fills. Raises errors.Error."""
+    between = (text[parts.name_end : parts.file_start], parts.name_end)
+    behind = parts.file_start + len(parts.file)
+    pieces = ((f"COPY temp.{_STAND_IN}", None), between, (file, None), (text[behind:], behind))
+    connection = connections.gateway
+    with stand_in(connection, table, described, _STAND_IN), shown_as(_STAND_IN, table.name):
+        check(connection, Composed(pieces))
+
+
+def _file(file: str, parameters: Parameters) -> str:
+    """The file as a string literal: its ending, which may tell the format, must be known."""
+    given = parameters_in(file, parameters)
+    return quote_string(str(next(iter(given.values())))) if isinstance(given, Mapping) else file
+
+
+def _columns(table: Table, columns: Sequence[Insertable], parts: CopyParts) -> tuple[list[Column], int]:
+    """The columns of the rows, those that the file fills first, and how many these are.
+
+    The others are those with a default, and what the file leaves out of the shard key.
+    """
+    if parts.columns is None:
+        return [one.column for one in columns], len(columns)
+    named = [column_of(table, name) for name in parts.columns]
+    names = {column.name for column in named}
+    others = [
+        one.column
+        for one in columns
+        if one.column.name not in names and (one.default is not None or one.column.name in table.shard_key)
+    ]
+    return named + others, len(named)
+
+
+def names_in_file(connection: duck.Connection, file: str, options: Mapping[str, str]) -> list[str]:
+    """The columns that a CSV or Parquet file names, which COPY … FROM reads with these options. Raises errors.Error."""
+    kind = format_of(file, options)
+    given = {name: value for name, value in options.items() if name not in ("format", "header")}
+    settings = f"{_settings(given)}, header = true, all_varchar = true" if kind == "csv" else ""
+    duck.execute(connection, f"SELECT * FROM read_{kind}({file}{settings}) LIMIT 0")
+    return [column.name for column in columns_of(connection)]
+
+
+def format_of(file: str, options: Mapping[str, str]) -> str:
+    """The format that a statement names, or else that of the file's ending. Raises NotSupportedError."""
+    kind = options.get("format", "").strip("'").lower()
+    if not kind:
+        bare = file.strip("'").lower().removesuffix(".gz").removesuffix(".zst")
+        kind = next((kind for ending, kind in _FORMATS_BY_ENDING.items() if bare.endswith(ending)), "csv")
+    if kind not in ("csv", "json", "parquet"):
+        raise NotSupportedError(
+            f'COPY FROM does not support format "{kind}"', hint="Use csv, parquet or json."
+        )
+    return kind
+
+
+def _file_query(file: str, kind: str, options: dict[str, str], columns: Sequence[Column]) -> str:
+    """The query that reads a file as COPY would: by position for CSV and Parquet, by name for JSON."""
+    options.pop("format", None)
+    names = ", ".join(quote_identifier(column.name) for column in columns)
+    casts = ", ".join(
+        f"CAST({quote_identifier(column.name)} AS {column.type}) AS {quote_identifier(column.name)}"
+        for column in columns
+    )
+    if kind == "json" and "array" in options:
+        is_array = options.pop("array")
+        options["format"] = f"CASE WHEN ({is_array})::BOOLEAN THEN 'array' ELSE 'newline_delimited' END"
+    settings = (
+        _settings(options)
+        if kind == "csv"
+        else "".join(f", {name} = {value}" for name, value in options.items())
+    )
+    if kind != "parquet":
+        types = ", ".join(f"{quote_string(column.name)}: {quote_string(column.type)}" for column in columns)
+        settings = f", columns = {{{types}}}{settings}"
+    return f"SELECT {casts} FROM read_{kind}({file}{settings}) AS source({names})"
+
+
+def _settings(options: Mapping[str, str]) -> str:
+    """Options of COPY as arguments of `read_csv`, each with a comma before it."""
+    return "".join(
+        f", {_CSV_NAMES.get(name, name)} = {_list(value) if name in _CSV_LISTS else value}"
+        for name, value in options.items()
+    )
+
+
+def _list(value: str) -> str:
+    """The columns that an option of COPY names, as a list of strings."""
+    names = [lexeme for lexeme in significant(value) if lexeme.kind in (Kind.WORD, Kind.QUOTED, Kind.STRING)]
+    bare = (
+        name.text[1:-1].replace("''", "'") if name.kind is Kind.STRING else name.identifier for name in names
+    )
+    return f"[{', '.join(map(quote_string, bare))}]"

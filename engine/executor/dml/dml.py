@@ -1,0 +1,370 @@
+"""The choice of execution path for INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
+
+An UPDATE or DELETE that each shard can make by itself runs there as the user's own text. Any other, and every MERGE, is
+computed at the gateway and carried to the shards by row number.
+Promises: a statement changes all the shards it should, or raises and changes none.
+Leaves to others: `insert.py`, `copy_from.py`; the changes computed at the gateway (`computed_rows.py`, `merge.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from sqlglot import exp
+
+from ...catalog.grouped import is_beside
+from ...catalog.model import Table, UniqueKey
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.collations import Collations
+from ...gateway.columns import drawing_defaults
+from ...gateway.composed import Composed, check, numbered_from
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.participants.interface import combined
+from ...gateway.participants.lookup import participant_of
+from ...gateway.participants.statements import run_whole
+from ...gateway.results.result import Result
+from ...gateway.shards.names import user_table
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.dml import ChangeParts, parse_change
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_copy, parse_insert
+from ...parser.lexer import significant
+from ...parser.parameters import check_parameters
+from ...parser.sequences import draws
+from ...parser.statement import Statement
+from ...parser.table_lists import on_one, truncated_names
+from ...planner.analysis import Analysis, TableRef, analyse
+from ...planner.colocation import aligned
+from ...planner.comparison import Constant, constant_of
+from ...planner.conditions import Conditions, collect
+from ...planner.plan import TableRoute
+from ...planner.route import routers
+from ...planner.target_keys import target_ref
+from ...planner.unique_keys import OfColumn, named_key
+from ...storage import duck
+from ...types import Parameters
+from .computed_rows import Target, change_rows, target_of
+from .copy_from import run_copy
+from .insert import run_insert, values_shard
+from .merge import merge
+from .pinned_keys import PinnedRows
+from .replayability import may_run_again, may_run_on_one_shard
+
+if TYPE_CHECKING:
+    from .write_target import WriteTarget
+
+
+def run(
+    gateway: Gateway,
+    connections: SessionConnections,
+    statement: Statement,
+    parameters: Parameters,
+    targets: Sequence[WriteTarget],
+    old_rows: str = "",
+) -> Result:
+    """Run a statement that changes data. targets: what it can write, which is locked. Raises errors.Error.
+
+    old_rows: a table of the gateway's connection that gets the rows which an UPDATE changes, as they were.
+    """
+    sql = statement.text
+    match statement.kind:
+        case StatementKind.INSERT:
+            return run_insert(gateway, connections, sql, parameters, targets[0] if targets else None)
+        case StatementKind.COPY_FROM:
+            return run_copy(gateway, connections, sql, parameters, targets[0] if targets else None)
+        case StatementKind.TRUNCATE:
+            with gateway.transactions.memory.reserve(is_long=True):  # It loads indexes that are on disk, too.
+                return _truncate(gateway, connections, sql)
+        case StatementKind.DELETE:
+            with gateway.transactions.memory.reserve_for_delete():
+                return _change(gateway, connections, sql, parameters, "DELETE", old_rows)
+        case _:
+            return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
+
+
+def routes_of_change(
+    gateway: Gateway,
+    connections: SessionConnections,
+    statement: Statement,
+    parameters: Parameters,
+) -> list[TableRoute]:
+    """The shards that a change can touch, without running it; empty for one that touches no table of the catalog.
+
+    Raises errors.Error for a statement that could not run.
+    """
+    sql = statement.text
+    match statement.kind:
+        case StatementKind.INSERT | StatementKind.COPY_FROM:
+            routes = _routes_of_insert(gateway, sql, parameters, statement.kind)
+        case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
+            routes = _routes_of_rows(gateway, connections, sql, parameters)
+        case StatementKind.TRUNCATE:
+            return [
+                TableRoute(table, table.name, _all_shards(table), "all rows are deleted")
+                for table in truncated_tables(gateway, sql)
+            ]
+        case _:
+            raise NotSupportedError(
+                f"EXPLAIN is not supported for {statement.kind.value.upper()}",
+                hint="EXPLAIN supports queries, INSERT, UPDATE, DELETE, MERGE, TRUNCATE and COPY … FROM.",
+            )
+    if not routes:
+        # Not about our tables: DuckDB knows whether it could run.
+        check(connections.gateway, Composed(((sql, 0),)), parameters)
+    return routes
+
+
+def _routes_of_insert(
+    gateway: Gateway, sql: str, parameters: Parameters, kind: StatementKind
+) -> list[TableRoute]:
+    sql = number_parameters(sql)
+    parts = parse_insert(sql) if kind is StatementKind.INSERT else None
+    target = parts if kind is StatementKind.INSERT else parse_copy(sql)
+    table = gateway.find_placed(target.name) if target is not None else None
+    if table is None:
+        return []
+    if table.is_reference:
+        return [TableRoute(table, table.name, (0,), "reference table: every row is written to every copy")]
+    if parts is not None:
+        number = values_shard(gateway, table, parts, sql, parameters)
+        if number is not None:
+            shard = table.placements.index(number)
+            return [TableRoute(table, table.name, (shard,), "all listed keys belong to this shard")]
+    return [TableRoute(table, table.name, _all_shards(table), "each row is routed by its shard key")]
+
+
+def _all_shards(table: Table) -> tuple[int, ...]:
+    return tuple(range(table.strategy.shard_count))
+
+
+_DIFFERS = "it is not deterministic"
+_MOVES = "updating the shard key can move rows between shards"
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedChange:
+    """An UPDATE, DELETE or MERGE of a table of the catalog, and how it runs.
+
+    text: with its parameters numbered. routes: of its tables, the target's first. across: why no shard can make its
+    part alone; None if each can. pinned: the shard keys of the rows that it reads and writes, if it names them and
+    neither reads others nor moves any. by_unique: the same for a unique key without the shard key, and its conditions.
+    moved: the keys that rows have before and behind it, if it reads no others, moves them and names both.
+    """
+
+    table: Table
+    parts: ChangeParts
+    text: str
+    routes: tuple[TableRoute, ...]
+    across: str | None
+    pinned: PinnedRows | None = None
+    by_unique: tuple[UniqueKey, tuple[OfColumn, ...]] | None = None
+    moved: PinnedRows | None = None
+
+    @property
+    def places_rows(self) -> bool:
+        """Whether rows may come to shards on which no row was found: new ones, or such with another shard key."""
+        key = {name.lower() for name in self.table.shard_key}
+        return self.parts.verb == "MERGE" or any(
+            column.lower() in key for clause in self.parts.clauses for column in clause.columns or ()
+        )
+
+
+def _change(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    verb: str,
+    old_rows: str,
+) -> Result:
+    planned = planned_change(gateway, sql, parameters)
+    if planned is None:
+        return _elsewhere(gateway, connections, sql, parameters, verb)
+    is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
+    table, participant = planned.table, participant_of(gateway, connections, planned.table)
+    if (
+        planned.across is None
+        and not is_staged
+        and participant.can_evaluate(sql)
+        and not _reads_changed_reference(connections, planned)
+    ):
+        # A condition that no shard can meet is still checked by one, which also knows the columns of RETURNING.
+        shards, returning = planned.routes[0].shards or (0,), planned.parts.returning is not None
+        return combined(verb, participant.execute(table, shards, sql, parameters, returning=returning))
+    check_parameters(planned.text, parameters)
+    with numbered_from(sql):
+        target = _judged_target(gateway, connections, planned, parameters)
+        if verb == "MERGE":
+            return merge(connections, target, parameters)
+        return change_rows(connections, target, parameters, old_rows)
+
+
+def _reads_changed_reference(connections: SessionConnections, planned: PlannedChange) -> bool:
+    """Whether a shard's writer would read a reference table that the transaction has changed, by another writer."""
+    own = connections.transactions.own
+    if own is None or planned.table.is_reference:
+        return False
+    return any(route.table.is_reference and own.is_changed(route.table, 0) for route in planned.routes[1:])
+
+
+def _elsewhere(
+    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, verb: str
+) -> Result:
+    """Run what is not about a table of the catalog: DuckDB changes a temporary table, or says what is wrong."""
+    connections.transactions.show_own(sql)
+    try:
+        with connections.snapshots.one_moment():
+            whole = Composed(((sql, 0),))
+            return run_whole(
+                connections, connections.gateway, whole, parameters, verb, returning=_returns(sql)
+            )
+    except ProgrammingError as error:
+        known = {table.name.lower() for table in gateway.catalog.listed_tables()}
+        named = any(lexeme.identifier.lower() in known for lexeme in significant(sql))
+        if error.sqlstate == "42601" or not named or parse_change(sql) is not None:
+            raise
+        raise NotSupportedError(
+            f"this form of {verb} is not supported for a sharded table",
+            hint="Assign each column separately: SET column = value.",
+        ) from None
+
+
+def _routes_of_rows(
+    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
+) -> list[TableRoute]:
+    planned = planned_change(gateway, sql, parameters)
+    if planned is None:
+        return []
+    with numbered_from(sql):
+        _judged_target(gateway, connections, planned, parameters)
+    return list(planned.routes)
+
+
+def _judged_target(
+    gateway: Gateway, connections: SessionConnections, planned: PlannedChange, parameters: Parameters
+) -> Target:
+    shards = planned.routes[0].shards
+    return target_of(gateway, connections, planned.table, planned.parts, planned.text, shards, parameters)
+
+
+def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> PlannedChange | None:
+    """How an UPDATE, DELETE or MERGE runs; None if it is not about a table of the catalog, or not readable."""
+    text = number_parameters(sql)
+    parts = parse_change(text)
+    table = gateway.find_placed(parts.target) if parts is not None else None
+    if parts is None or table is None:
+        return None
+    analysis = analyse(text, gateway.placed)
+    target = target_ref(analysis) if analysis is not None else None
+    if analysis is not None and target is None and len(parts.target) == 1:
+        return None  # A common table expression has the table's name, and cannot be changed.
+    if analysis is None or target is None or target.table is not table:
+        reason = "it is computed at the gateway"
+        return PlannedChange(table, parts, text, (_whole(table, parts.alias or table.name, reason),), reason)
+    conditions = collect(analysis, Collations(gateway.asking).has)
+    across = _why_not_alone(gateway, analysis, target, conditions, parts)
+    route = routers(analysis, conditions)[target].route(parameters)
+    if across == _DIFFERS and len(route.shards) < 2 and may_run_on_one_shard(gateway, table, text):
+        across = None
+    pinned = by_unique = moved = None
+    if across in (None, _DIFFERS) and len(analysis.refs) == 1:
+        # What the rows of other keys say may change until the locks of these are held.
+        pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
+        by_unique = named_key(table, conditions.comparisons[target])
+    if across == _MOVES and len(analysis.refs) == 1:
+        found = PinnedRows.of_conditions(table, conditions.comparisons[target])
+        moved = None if found is None else found.with_moved(_assigned(analysis, parts))
+    if across is None:
+        others = [
+            router.route(parameters)
+            for ref, router in routers(analysis, conditions).items()
+            if ref is not target
+        ]
+        return PlannedChange(table, parts, text, (route, *others), None, pinned, by_unique)
+    read = [_whole(ref.table, ref.name, "read at the gateway") for ref in analysis.refs if ref is not target]
+    route = replace(route, reason=f"{route.reason}; computed at the gateway: {across}")
+    return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique, moved)
+
+
+def _assigned(analysis: Analysis, parts: ChangeParts) -> dict[str, Constant | None]:
+    """What an UPDATE gives its columns, by their names in lower case; None for what is no constant."""
+    constants = {
+        one.this.name.lower(): constant_of(one.expression)
+        for one in analysis.root.expressions
+        if isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) and not one.this.table
+    }
+    names = [column.lower() for clause in parts.clauses for column in clause.columns or ()]
+    return {name: constants.get(name) for name in names}
+
+
+def _whole(table: Table, name: str, reason: str) -> TableRoute:
+    return TableRoute(table, name, _all_shards(table), reason)
+
+
+def _why_not_alone(
+    gateway: Gateway,
+    analysis: Analysis,
+    target: TableRef,
+    conditions: Conditions,
+    parts: ChangeParts,
+) -> str | None:
+    """Why the shards cannot each make their part of a change with the user's own text; None if they can."""
+    if parts.verb == "MERGE":
+        return "MERGE runs as one join across all shards"
+    if analysis.uses_row_numbers():
+        return "it references rowid"
+    if gateway.catalog.sequences and (
+        draws(analysis.text)
+        or ("DEFAULT" in analysis.text.upper() and drawing_defaults(gateway, target.table, ()))
+    ):
+        return "only the gateway can allocate sequence values"
+    if gateway.calls_macro(analysis.text):
+        return "it calls a macro, which may read rows of other shards"
+    if analysis.others:
+        return f"the shards cannot access {', '.join(dict.fromkeys(analysis.others))}"
+    if not all(is_beside(ref.table, target.table) for ref in analysis.refs):
+        return "it reads a table that is stored on other nodes"
+    if target.table.is_reference:
+        if not all(ref.table.is_reference for ref in analysis.refs):
+            return "a write to a reference table cannot read sharded tables locally"
+        return None if may_run_again(gateway, target.table, analysis.text) else _DIFFERS
+    key = {name.lower() for name in target.table.shard_key}
+    if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):
+        return _MOVES
+    if not aligned([ref for ref in analysis.refs if not ref.table.is_reference], conditions):
+        return "its rows depend on rows of other shards"
+    if not may_run_again(gateway, target.table, analysis.text):
+        return _DIFFERS
+    return None
+
+
+def _returns(sql: str) -> bool:
+    return any(lexeme.upper == "RETURNING" for lexeme in significant(sql))
+
+
+def truncated_tables(gateway: Gateway, sql: str) -> list[Table]:
+    """The tables of the catalog that a TRUNCATE names."""
+    found = [gateway.find_placed(name) for name in truncated_names(sql) or ()]
+    return [table for table in found if table is not None]
+
+
+def _truncate(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+    names = truncated_names(sql)
+    count = 0
+    for text in (
+        [sql]
+        if names is None
+        else [on_one("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
+    ):
+        # Temporary tables, or such as there are none.
+        connection = duck.execute(connections.gateway, text)
+        count += duck.guarded(connection.fetchall)[0][0]
+    for table in truncated_tables(gateway, sql):
+        participant, text = participant_of(gateway, connections, table), f"DELETE FROM {user_table(table)}"
+        results = participant.execute(table, _all_shards(table), text, None, returning=False)
+        count += sum(result.rowcount for result in results)
+    return Result((), "TRUNCATE", rowcount=count)

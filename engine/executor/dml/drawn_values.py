@@ -1,0 +1,177 @@
+"""An INSERT of VALUES whose values from sequences are drawn before it runs, and written into its text.
+
+So its keys are known in time to find their shards, and to lock these rows in the place of the whole table.
+Leaves to others: that no value is given twice (`gateway/sequence_blocks.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+
+from ...errors import Error
+from ...gateway.columns import Described, Insertable, described_columns
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.insert import InsertParts, parse_insert
+from ...parser.lexer import Kind
+from ...parser.reader import Reader
+from ...parser.sequences import draws, sequence_names
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from .. import last_value
+from ..context import Context
+
+Drawn = tuple[str, str]
+"""An expression that draws, and the type of the column that gets its value."""
+Ask = Callable[[str], Sequence[str | None]]
+"""Gives the one column of a query."""
+
+_MOST_ROWS = 256
+LONGEST_TEXT = 1 << 16
+
+
+@dataclass(frozen=True, slots=True)
+class Listed:
+    """names: the columns of the rows; None for all. rows: each value as it is written, or what is drawn for it."""
+
+    names: Sequence[str] | None
+    rows: Sequence[Sequence[str | Drawn]]
+
+    @property
+    def counts(self) -> Counter[Drawn]:
+        """How often each is drawn."""
+        return Counter(item for row in self.rows for item in row if not isinstance(item, str))
+
+    def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
+        """The statement with literals for all that is drawn. Raises errors.Error."""
+        literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
+        if not literals:
+            return text
+        values = (
+            ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
+            for row in self.rows
+        )
+        body = f"VALUES ({'), ('.join(values)})"
+        if self.names is not None:
+            body = f"({', '.join(map(quote_identifier, self.names))}) {body}"
+        return f"{text[: parts.body_start]} {body}{text[parts.body_start + len(parts.body) :]}"
+
+
+def listed(described: Described, parts: InsertParts) -> Listed | None:
+    """The rows of an INSERT of VALUES, with the columns that it leaves to sequences; None if they cannot be told."""
+    reader = Reader(parts.body)
+    at = reader.find(0, "VALUES") or 0
+    is_default = reader.word(at - 1) == "DEFAULT"
+    named = () if is_default else parts.columns
+    omitted = left_to_sequences(described, named)
+    known = {one.column.name.lower(): one for one in described.insertable}
+    columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
+    spans = [[]] if is_default else _listed_rows(reader, at + 1)
+    if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
+        return None
+    rows = [
+        [
+            *(_item(reader, span, column) for span, column in zip(row, columns, strict=True)),
+            *map(_default, omitted),
+        ]
+        for row in spans
+    ]
+    return Listed(None if named is None else [*named, *(one.column.name for one in omitted)], rows)
+
+
+@contextmanager
+def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
+    """A change, with its serial values if it inserts a few rows and draws nothing else. Raises errors.Error."""
+    text = statement.text
+    may_draw = statement.kind is StatementKind.INSERT and context.gateway.catalog.sequences
+    parts = parse_insert(text) if may_draw and len(text) <= LONGEST_TEXT else None
+    found = None if parts is None else drawing_keys(context, parts)
+    if parts is None or found is None:
+        yield statement
+        return
+    written = found.written(parts, text, partial(_draw, context))
+    try:
+        yield statement.in_words(written)
+    except Error as error:
+        if error.position is not None and error.position > parts.body_start:
+            position = error.position - len(written) + len(text)
+            error.position = position if position > parts.body_start + len(parts.body) else None
+        raise
+
+
+def _draw(context: Context, query: str) -> list[str | None]:
+    if context.connections.transactions.is_remote:
+        # As a statement it finds the primary, and the values are reserved before a group commits them.
+        return [one for (one,) in context.run_for(None, query).fetchall()]
+    values = [one for (one,) in duck.rows(context.connections.gateway, query)]
+    last_value.record(context, values)
+    return values
+
+
+def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
+    """Returns the rows if each draws one value, usually its shard key, and nothing depends on when it does."""
+    table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
+    if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
+        return None
+    described = described_columns(context.gateway, table)
+    found = listed(described, parts)
+    if found is None or len(found.rows) > _MOST_ROWS or list(found.counts.values()) != [len(found.rows)]:
+        return None
+    ((expression, _),) = found.counts
+    is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
+        expression
+    )
+    return found if is_one_call else None
+
+
+def left_to_sequences(described: Described, named: Sequence[str] | None) -> list[Insertable]:
+    """The columns beside those named whose defaults draw. named: None for all."""
+    if named is None:
+        return []
+    folded = {name.lower() for name in named}
+    return [one for one in described.insertable if _draws(one) and one.column.name.lower() not in folded]
+
+
+def _draws(column: Insertable) -> bool:
+    return column.default is not None and draws(column.default)
+
+
+def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
+    """The spans of the values of each row; None if there is anything but rows."""
+    spans = reader.listed(start, reader.end)
+    if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
+        return None
+    return [reader.listed(first + 1, last - 1) for first, last in spans]
+
+
+def _item(reader: Reader, span: tuple[int, int], column: Insertable | None) -> str | Drawn:
+    """A value of a row as it is written, or what is to be drawn for it."""
+    piece = reader.piece(*span)
+    written = "" if piece is None else piece.text
+    if column is None:
+        return written
+    if written.upper() == "DEFAULT":
+        return _default(column) if _draws(column) else written
+    has_parameters = any(lexeme.kind is Kind.PARAMETER for lexeme in reader.lexemes[slice(*span)])
+    is_call = any(lexeme.kind is Kind.WORD and draws(lexeme.text) for lexeme in reader.lexemes[slice(*span)])
+    return (written, column.column.type) if is_call and not has_parameters else written
+
+
+def _default(column: Insertable) -> Drawn:
+    return column.default or "NULL", column.column.type
+
+
+def _literals(drawn: Drawn, count: int, ask: Ask) -> Iterator[str]:
+    """So many values of an expression. Raises errors.Error."""
+    expression, kind = drawn
+    texts = ask(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
+    # A bare number tells the shard of its row at once.
+    is_number = kind.endswith(("INT", "INTEGER"))
+    return iter(
+        "NULL" if text is None else text if is_number else f"CAST({quote_string(text)} AS {kind})"
+        for text in texts
+    )

@@ -1,0 +1,206 @@
+"""What a change is to triggers: its table, its event, and those that it fires.
+
+Leaves to others: firing them (`triggers.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from ...catalog.model import Table
+from ...catalog.triggers import Trigger, triggers_of
+from ...errors import NotSupportedError
+from ...gateway.gateway import Gateway
+from ...gateway.participants.lookup import participant_of
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.dml import parse_change, without_schema
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_insert
+from ...parser.reader import Reader
+from ...parser.sequences import drawing_texts
+from ...parser.statement import Statement
+from ...parser.table_lists import on_one, truncated_names
+from ...parser.target import name_of_target
+from ...types import quote_identifier
+from ..context import Context
+
+_EVENTS = {
+    StatementKind.INSERT: ("INSERT", "INSERT 0"),
+    StatementKind.COPY_FROM: ("INSERT", "COPY"),
+    StatementKind.UPDATE: ("UPDATE", "UPDATE"),
+    StatementKind.DELETE: ("DELETE", "DELETE"),
+    StatementKind.TRUNCATE: ("DELETE", "TRUNCATE"),
+    StatementKind.MERGE: ("MERGE", "MERGE"),
+}
+"""By kind: the event, and how the tag of the result begins."""
+
+
+class TableTriggers:
+    """The triggers of the catalog in force, by table; one for all sessions of a database. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: tuple[object, dict[tuple[str, str], list[Trigger]]] = (None, {})
+
+    def by_table(self) -> dict[tuple[str, str], list[Trigger]]:
+        """Those of each table that has some, in the order in which they fire."""
+        catalog = self._gateway.catalog
+        known, found = self._known
+        if known is not catalog:
+            found = {}
+            for trigger in sorted(triggers_of(catalog), key=lambda one: one.parts.name.lower()):
+                found.setdefault(trigger.table[1:], []).append(trigger)
+            self._known = (catalog, found)
+        return found
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """The change of one table.
+
+    name: `INSERT`, `UPDATE`, `DELETE` or `MERGE`. triggers: those that it fires; of a MERGE, all of the table.
+    head: its numbered text up to RETURNING; returning: the list behind that. alias: what the table is called there.
+    """
+
+    table: Table
+    name: str
+    tag: str
+    triggers: tuple[Trigger, ...]
+    head: str
+    returning: str | None
+    alias: str
+
+    @property
+    def passes_rows(self) -> bool:
+        """Whether a trigger reads the rows that change."""
+        return any(
+            one.parts.for_each_row or one.parts.old_table or one.parts.new_table for one in self.triggers
+        )
+
+    @property
+    def passes_old_rows(self) -> bool:
+        """Whether one reads what they were before an UPDATE."""
+        return self.name == "UPDATE" and any(one.parts.old_table for one in self.triggers)
+
+    def returned(self, rows: str) -> str:
+        """The query for what RETURNING gives of the rows in a table."""
+        # A subquery, which has no rowid that could be taken for that of the rows.
+        return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
+
+    def judged(self, rows: str) -> str:
+        """A change of that table, of which DuckDB refuses what it takes in a query but not behind RETURNING."""
+        return f"DELETE FROM {rows} AS {quote_identifier(self.alias)} RETURNING {self.returning}"
+
+    def check(self, chain: Sequence[Trigger]) -> None:
+        """Raise NotSupportedError for what DuckDB refuses. chain: the triggers that have led to it."""
+        if not self.triggers:
+            return
+        if any(one in chain for one in self.triggers):
+            raise NotSupportedError(
+                "Recursive trigger chains are not yet supported (trigger cycle detected through"
+                f' trigger "{chain[-1].parts.name}" on table "{self.table.name}")',
+                hint="Drop one of the triggers.",
+            )
+        if self.name == "MERGE":
+            raise NotSupportedError(
+                "MERGE INTO is not supported on tables with triggers",
+                hint="Use separate UPDATE, INSERT and DELETE statements in one transaction.",
+            )
+        parts = parse_insert(self.head) if self.name == "INSERT" else None
+        if self.triggers[0].parts.for_each_row:
+            if chain and chain[-1].parts.for_each_row:
+                raise NotSupportedError(
+                    f"FOR EACH ROW {chain[-1]} writes to a table that has its own FOR EACH ROW trigger"
+                    " (cascading row triggers are not yet supported)",
+                    hint=_BY_STATEMENT,
+                )
+            if self.returning is not None or (parts is not None and parts.resolves):
+                clause = "ON CONFLICT" if self.returning is None else "RETURNING"
+                raise NotSupportedError(
+                    f"{clause} is not yet supported on tables with FOR EACH ROW triggers", hint=_BY_STATEMENT
+                )
+        elif self.passes_rows and parts is not None and parts.resolves and not parts.ignores:
+            raise NotSupportedError(
+                "ON CONFLICT DO UPDATE is not yet supported with REFERENCING NEW TABLE AS triggers",
+                hint="Use separate UPDATE and INSERT statements in one transaction.",
+            )
+
+
+_BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
+
+
+def has_steps(context: Context, statement: Statement) -> bool:
+    """Whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
+    if has_triggers(context.gateway, statement):
+        return True
+    remote, sql = context.connections.remote, statement.text
+    may_draw = context.has_own_state or context.gateway.sequences.may_draw(sql)
+    if (remote is None and not may_draw) or "returning" not in sql.lower():
+        return False
+    if not drawing(context, sql) and (remote is None or remote.can_evaluate(sql)):
+        return False
+    return any(is_returned_here(context, event) for event in events_of(context.gateway, statement))
+
+
+def is_returned_here(context: Context, event: Event) -> bool:
+    """Whether the coordinator has to evaluate RETURNING, over the written rows.
+
+    DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
+    """
+    participant = participant_of(context.gateway, context.connections, event.table)
+    returning = event.returning or ""
+    return bool(drawing(context, returning)) or not participant.can_evaluate(returning)
+
+
+def drawing(context: Context, sql: str) -> list[str]:
+    """As `drawing_texts`, with the macros that the session has."""
+    own = context.connections.transactions.definitions.temporary_texts
+    listed = {one.name.lower(): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
+    return drawing_texts(sql, listed | own)
+
+
+def has_triggers(gateway: Gateway, statement: Statement) -> bool:
+    """Whether a change fires any."""
+    known = gateway.shared(TableTriggers).by_table()
+    if not known or not any(table.key in known for table in _tables(gateway, statement)):
+        return False
+    return any(event.triggers for event in events_of(gateway, statement))
+
+
+def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
+    """One for each table of the catalog that a change names as its target."""
+    name, tag = _EVENTS[statement.kind]
+    text = number_parameters(statement.text)
+    reader = Reader(text)
+    at = reader.find(0, "RETURNING")
+    listed = None if at is None else reader.piece(at + 1, reader.end)
+    head = text[: reader.lexemes[(at if at and listed else reader.end) - 1].end]
+    parts = parse_change(text) if name in ("UPDATE", "DELETE") else None
+    columns = {column.lower() for column in parts.clauses[0].columns or ()} if parts else set()
+    known = gateway.shared(TableTriggers).by_table()
+    return [
+        Event(
+            table,
+            name,
+            tag,
+            tuple(one for one in known.get(table.key, ()) if _fires(one, name, columns)),
+            on_one("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
+            None if listed is None else without_schema(listed.text, table.schema, table.name),
+            (parts and parts.alias) or table.name,
+        )
+        for table in _tables(gateway, statement)
+    ]
+
+
+def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
+    several = truncated_names(statement.text) if statement.kind is StatementKind.TRUNCATE else None
+    found = [gateway.find_placed(name) for name in several or [name_of_target(statement.text) or ()] if name]
+    return list({table.key: table for table in found if table is not None}.values())
+
+
+def _fires(trigger: Trigger, event: str, columns: Collection[str]) -> bool:
+    """columns: those that an UPDATE sets."""
+    listed = trigger.parts.columns
+    is_meant = not listed or any(column.lower() in columns for column in listed)
+    return event == "MERGE" or (event == trigger.parts.event and is_meant)

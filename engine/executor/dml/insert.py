@@ -1,0 +1,371 @@
+"""INSERT: rows to the shards they belong to.
+
+Three paths, each giving what the next would give:
+- a VALUES list whose keys all belong to one shard, or a short one for an evenly spread table: one shard gets the user's
+  own text;
+- another VALUES list: DuckDB fills a temporary table of the same columns and defaults, whose rows are then dealt out;
+- a query: its rows are dealt out as they stream, in one pass.
+A row that ON CONFLICT DO UPDATE gives another shard key may have to move: such a statement is run as a MERGE.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from sqlglot import exp
+
+from ...catalog.model import Table
+from ...errors import invariant
+from ...gateway.columns import drawing_defaults, insertable_columns
+from ...gateway.composed import Composed, at_position, check, execute, numbered_from
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.participants.interface import combined
+from ...gateway.participants.lookup import participant_of
+from ...gateway.participants.statements import run_whole
+from ...gateway.participants.upserts import listed_values
+from ...gateway.results.result import Result
+from ...lazy import regex
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import InsertParts, parse_conflict, parse_insert
+from ...parser.parameters import check_parameters
+from ...parser.sequences import draws
+from ...planner.analysis import Analysis, analyse
+from ...planner.comparison import Constant, constant_of
+from ...sharding import SpreadStrategy
+from ...storage.rows import HANDED_IN
+from ...types import Column, Parameters, quote_identifier
+from ..queries.memory import room_for
+from .conflict import (
+    as_update,
+    check_repeated,
+    computed_conflict,
+    conflict_columns,
+    moving_conflict,
+    named_replacement,
+    run_conflict,
+    told_by,
+)
+from .duplicate_keys import tell_repeated
+from .given_rows import STAGING, cast_query, given_columns, staging, with_names
+from .job import Load, without_returning
+from .keys.conflicts import keep_first, kept_conflict, without_conflicts
+from .load import load
+from .pinned_keys import PinnedRows
+from .replayability import may_run_on_one_shard, unsteady_defaults
+from .round_robin import MOST_ROWS, DealtRows, Turns
+from .write_target import WriteTarget
+
+if TYPE_CHECKING:
+    from ...gateway.participants.batches import LocalBatch
+
+_ONLY_HANDED = regex(rf'(?s)SELECT (.*) FROM "{HANDED_IN}"')
+_LISTED_COLUMNS = regex(
+    rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{HANDED_IN}"\)?"""
+)
+
+
+def run_insert(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
+    """Run an INSERT. locked: its target, if that is a table of the catalog.
+
+    Raises errors.Error; then no shard has changed.
+    """
+    with numbered_from(sql):
+        return _insert(gateway, connections, number_parameters(sql), parameters, locked)
+
+
+def _insert(
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
+    parts = parse_insert(sql)
+    table = gateway.find_placed(parts.name) if parts is not None else None
+    if parts is None or table is None:
+        # Not one of our tables: a temporary one, or DuckDB's own error.
+        connections.transactions.show_own(sql)
+        with connections.snapshots.one_moment():
+            whole, returning = Composed(((sql, 0),)), parts is not None and parts.returning
+            return run_whole(
+                connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
+            )
+    must_differ = connections.refuses_repeated_keys and parts.updates_several
+    shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
+    if shard is None and not is_batch:
+        shard = values_shard(gateway, table, parts, sql, parameters)
+    is_staged = connections.transactions.keys.on_staged is not None
+    participant = participant_of(gateway, connections, table)
+    if shard is not None and not must_differ and not is_staged and participant.can_evaluate(sql):
+        shards = [table.placements.index(shard)]
+        result = combined(
+            "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
+        )
+        if parts.updates_several and result.rowcount < parts.listed_rows:
+            check_listed(gateway, connections, sql, parameters)
+        return result
+    check_parameters(sql, parameters)
+    return _load(gateway, connections, table, sql, parts, parameters, locked)
+
+
+def _load(
+    gateway: Gateway,
+    connections: SessionConnections,
+    table: Table,
+    sql: str,
+    parts: InsertParts,
+    parameters: Parameters,
+    locked: WriteTarget | None,
+) -> Result:
+    """Run an INSERT whose rows are computed at the gateway."""
+    participant = participant_of(gateway, connections, table)
+    must_differ = connections.refuses_repeated_keys and parts.updates_several
+    is_staged = connections.transactions.keys.on_staged is not None
+    is_batch = locked is not None and locked.is_batch
+    connections.transactions.show_own(f"{parts.prefix} {parts.body}")
+    columns = insertable_columns(gateway, table)
+    # A producer repeats one text. Unless stars take its columns from elsewhere, one check of it is enough.
+    checked, is_repeatable = gateway.shared(_CheckedLoads), is_batch and _has_fixed_columns(parts)
+    if is_repeatable and (job := checked.get(table, sql)) is not None:
+        with at_position(None):
+            return load_all(gateway, connections, replace(job, parameters=parameters), locked)
+    connection = connections.gateway
+    with staging(connection, table, columns, parts) as target:
+        if not parts.is_values:
+            # DuckDB checks names, types and the number of columns before a row moves.
+            check(connection, target, parameters)
+            parts = with_names(connection, parts, parameters)
+        kept = kept_conflict(gateway, table, parts)
+        if kept and parts.verb == "INSERT OR REPLACE INTO":
+            parts = as_update(parts, columns, kept[0].columns)
+        is_needed = (bool(kept) and not parts.ignores) or not participant.can_evaluate(
+            without_returning(parts.tail)
+        )
+        conflict = computed_conflict(gateway, table, parts, is_needed=is_staged or is_needed)
+        invariant(not (is_batch and (kept or conflict)), "the shards resolve the conflicts of a batch")
+        rows = f"temp.{STAGING}"
+        is_staged = parts.is_values or must_differ or conflict is not None or bool(kept)
+        if is_staged:
+            execute(connection, target, parameters)
+        if kept and parts.ignores:
+            parts = without_conflicts(connections, participant, kept, parts, rows)
+        elif kept:
+            tell_repeated(
+                connections,
+                table,
+                kept[0].parts if not all(kept[0].columns) else kept[0].columns,
+                keep_first(connection, kept, rows),
+            )
+        elif must_differ or (conflict is not None and parts.updates_several):
+            check_repeated(connections, gateway, table, parts, rows)
+        if conflict is not None:
+            return run_conflict(
+                gateway, connections, table, columns, parts, conflict, rows, parameters, *kept
+            )
+        unsteady = unsteady_defaults(gateway, columns)
+        parts = named_replacement(gateway, table, parts, unsteady)
+        given = given_columns(table, columns, parts, unsteady)
+        if is_staged:
+            names = ", ".join(quote_identifier(column.name) for column in given)
+            query = f"SELECT {names} FROM {rows}"
+            return load_all(
+                gateway, connections, _job(gateway, table, parts, given, query, parameters), locked
+            )
+    with at_position(None):
+        job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
+        if (
+            is_batch
+            and (found := _ONLY_HANDED.fullmatch(parts.query))
+            and len(given) == len(parts.columns or given)
+        ):
+            job = replace(job, handed=found[1])
+        if is_repeatable:
+            checked.put(sql, job)
+        return load_all(gateway, connections, replace(job, parameters=parameters), locked)
+
+
+def _has_fixed_columns(parts: InsertParts) -> bool:
+    """Return whether a plain INSERT takes rows that were handed in, through a select list without stars."""
+    return not (parts.resolves or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
+
+
+class _CheckedLoads:
+    """For each table, the last such INSERT that DuckDB has accepted."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
+
+    def get(self, table: Table, sql: str) -> Load | None:
+        text, job = self._jobs.get(table.key, ("", None))
+        return job if text == sql and job is not None and job.table is table else None
+
+    def put(self, sql: str, job: Load) -> None:
+        self._jobs[job.table.key] = sql, job
+
+
+def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
+    """Tell whether the VALUES list of an INSERT that was run as it stands had several rows with one key."""
+    text = number_parameters(sql)
+    parts = parse_insert(text)
+    table = gateway.find_placed(parts.name) if parts is not None else None
+    if parts is None or table is None:
+        return
+    with staging(connections.gateway, table, insertable_columns(gateway, table), parts) as target:
+        execute(connections.gateway, target, parameters)
+        check_repeated(connections, gateway, table, parts, f"temp.{STAGING}")
+
+
+def values_shard(
+    gateway: Gateway,
+    table: Table,
+    parts: InsertParts,
+    sql: str,
+    parameters: Parameters,
+) -> int | None:
+    """The database's shard that can run an INSERT of a VALUES list by itself; None if there is no one certain."""
+    if not (parts.is_values and may_run_on_one_shard(gateway, table, sql)):
+        return None
+    if table.is_reference:
+        if mixes_up(parts, parts.listed_rows) or _runs_alone(gateway, table, parts, sql) is None:
+            return None
+        return table.placements[0]
+    pinned = pinned_values(gateway, table, parts, sql)
+    if not isinstance(pinned, PinnedRows) or mixes_up(parts, pinned.count):
+        return None
+    shards = pinned.shards(parameters)
+    # A row without a shard takes the path for many rows, which tells which one it is.
+    return next(iter(shards)) if shards is not None and len(shards) == 1 else None
+
+
+def mixes_up(parts: InsertParts, count: int) -> bool:
+    """Whether DuckDB returns the rows of a VALUES list in another order than the list's. count: its rows."""
+    return parts.returning and parts.resolves and count > 1
+
+
+def pinned_values(
+    gateway: Gateway, table: Table, parts: InsertParts, sql: str
+) -> PinnedRows | DealtRows | None:
+    """The rows of a VALUES list that the shards can take as the user's own text; None if their keys are not certain."""
+    if table.is_reference:
+        return None
+    analysis = _runs_alone(gateway, table, parts, sql)
+    values = None if analysis is None else analysis.root.args.get("expression")
+    if not isinstance(values, exp.Values):
+        return None
+    if isinstance(table.strategy, SpreadStrategy):
+        count = len(values.expressions)
+        runs_again = count <= MOST_ROWS and may_run_on_one_shard(gateway, table, sql)
+        return DealtRows(table, gateway.shared(Turns), count) if runs_again else None
+    names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
+    return keys_of_values(table, names, values)
+
+
+def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
+    """The keys of the rows of a list; None if they are not certain. names: of the columns that the rows have."""
+    folded = [name.lower() for name in names]
+    if not all(name.lower() in folded for name in table.shard_key):
+        return None
+    places = [folded.index(name.lower()) for name in table.shard_key]
+    rows: list[list[Constant]] = []
+    for row in values.expressions:
+        if not isinstance(row, exp.Tuple) or len(row.expressions) != len(names):
+            return None
+        constants = [constant_of(row.expressions[place]) for place in places]
+        if None in constants:
+            return None
+        rows.append([constant for constant in constants if constant is not None])
+    return PinnedRows.of_values(table, rows) if rows else None
+
+
+def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
+    """An INSERT of a VALUES list, parsed, if a shard can run it by itself as long as all rows are its own."""
+    if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
+        return None
+    if kept_conflict(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
+        return None
+    analysis = analyse(sql, gateway.placed)
+    if analysis is None or len(analysis.refs) != 1 or analysis.others:
+        return None
+    if gateway.catalog.sequences:
+        names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
+        if draws(sql) or drawing_defaults(gateway, table, () if "DEFAULT" in sql.upper() else names):
+            return None
+    return analysis
+
+
+def _job(
+    gateway: Gateway,
+    table: Table,
+    parts: InsertParts,
+    columns: Sequence[Column],
+    query: str,
+    parameters: Parameters,
+) -> Load:
+    alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
+    names = tuple(column.name for column in columns)
+    conflict = parse_conflict(parts.tail)
+    unique = conflict_columns(gateway, table, parts) if parts.updates_several else ()
+    return Load(
+        table,
+        names,
+        query,
+        parameters,
+        verb=parts.verb,
+        target_alias=alias,
+        tail=parts.tail,
+        returning=parts.returning,
+        told_by=told_by(gateway, table, parts, names),
+        unique=unique,
+        has_condition=bool(unique) and conflict is not None and conflict.condition is not None,
+    )
+
+
+def load_all(
+    gateway: Gateway, connections: SessionConnections, job: Load, locked: WriteTarget | None
+) -> Result:
+    """Deal the rows out, all or none. Raises errors.Error."""
+    participant = participant_of(gateway, connections, job.table)
+    if locked is not None and locked.is_batch:
+        job = replace(job, is_batch=True, reads_tables=locked.reads_tables)
+    if isinstance(job.table.strategy, SpreadStrategy):
+        job = replace(job, dealt=participant.turn(job.table))
+    if gateway.catalog.sequences:
+        job = _with_drawn_defaults(gateway, job)
+    with room_for(gateway, connections, job.query, job.parameters):
+        loaded = load(connections, participant, job, _local_batch(gateway, connections, job))
+    if loaded.lost:
+        tell_repeated(connections, job.table, job.unique, loaded.lost)
+    return Result(loaded.columns, f"INSERT 0 {loaded.count}", rows=loaded.returned, rowcount=loaded.count)
+
+
+def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
+    if not job.is_batch or job.table.is_distributed:
+        return None
+    from ...gateway.participants.batches import LocalBatch  # Late: it needs numpy.
+
+    plain = replace(job, verb="INSERT INTO", target_alias="", tail="").write
+    return LocalBatch(gateway, connections, plain, job.write.sql(0, "") if job.keeps_first else None)
+
+
+def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
+    """The job with the values that the shards cannot draw from sequences, drawn by its query."""
+    drawn = drawing_defaults(gateway, job.table, job.columns)
+    if not drawn:
+        return job
+    values = ", ".join(
+        f"CAST({one.default} AS {one.column.type}) AS {quote_identifier(one.column.name)}" for one in drawn
+    )
+    return replace(
+        job,
+        columns=(*job.columns, *(one.column.name for one in drawn)),
+        query=f"SELECT *, {values} FROM ({job.query}\n)",
+    )

@@ -1,0 +1,116 @@
+"""CASCADE, SET NULL and SET DEFAULT: what becomes of the rows that refer to one that is gone, or has another key.
+
+Each is an ordinary statement on the child, so that its rows may move, its own keys are kept and its triggers fire.
+Promises: if the rows are few, they alone are locked.
+Leaves to others: the locks that keep new such rows away, which the caller holds (`enforcement.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+
+from ....gateway.constraints.enforced_keys import FEW, Link, Value, shard_key_of
+from ....gateway.constraints.finder import Finder, asking, shards_of
+from ....lazy import dataclass
+from ....parser.statement import Statement
+from ....types import Parameters, quote_identifier
+from ..pinned_keys import MOST_KEYS
+from ..write_target import WriteTarget
+
+_OLD = '"duckraft referred"'
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """verb: as the foreign key says it. values: the parent's old ones; each with its new one, if it was not deleted."""
+
+    link: Link
+    verb: str
+    values: Mapping[Value, tuple[str | None, ...] | None]
+
+    def statement(
+        self, finder: Finder, targets: Callable[[Statement, Parameters], Collection[WriteTarget]]
+    ) -> tuple[Statement, Parameters] | None:
+        """What does it; None if no row refers to the values. targets: tells what a statement locks.
+
+        Raises errors.Error.
+        """
+        table = self.link.child.table
+        if len(self.values) > FEW:
+            return self._written(None)
+        locked: set[Value] = set()
+        while (rows := self._referring(finder)) and not rows <= locked:
+            if not table.shard_key or len(rows) > MOST_KEYS or any(None in row for row in rows):
+                return self._written(None)
+            # Until they are locked, others may give their references to other rows.
+            locked |= rows
+            for target in targets(*self._written(locked)):
+                finder.participant(target.table).lock(target)
+        return self._written(rows) if rows else None
+
+    def _referring(self, finder: Finder) -> set[Value]:
+        """The shard keys of rows that refer to the values; more than `MOST_KEYS` stand for many."""
+        child = self.link.child
+        texts = shard_key_of(child.table).texts or ("''",)
+        parameters: list[object] = []
+        condition = f"{child.among(self.values, parameters)} LIMIT {MOST_KEYS + 1}"
+        queries = asking(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
+        return set(finder.rows(child.table, queries, parameters))
+
+    def _written(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
+        """rows: the shard keys of all that it changes, if they are known."""
+        child, table = self.link.child, self.link.child.table
+        parameters: list[object] = []
+        is_few = len(self.values) <= FEW
+        source, condition, news = self._listed(parameters) if is_few else self._joined(parameters)
+        if rows is not None:
+            condition += f" AND {shard_key_of(table).among(rows, parameters)}"
+        name = ".".join(map(quote_identifier, (table.schema, table.name)))
+        if self.verb == "CASCADE" and not news:
+            return Statement(
+                f"DELETE FROM {name} {source and f'USING {source}'} WHERE {condition}"
+            ), parameters
+        news = news or [self.verb.removeprefix("SET ")] * len(child.parts)
+        sets = ", ".join(f"{part} = {new}" for part, new in zip(child.parts, news, strict=True))
+        return Statement(
+            f"UPDATE {name} SET {sets} {source and f'FROM {source}'} WHERE {condition}"
+        ), parameters
+
+    @property
+    def _renewed(self) -> dict[Value, tuple[str | None, ...]]:
+        """The new values that the child gets."""
+        return {old: new for old, new in self.values.items() if new is not None and self.verb == "CASCADE"}
+
+    def _listed(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+        """No other relation, the condition for the rows, and SQL for their new values. parameters: gets all values."""
+        child = self.link.child
+
+        def given(at: int, text: str | None) -> str:
+            parameters.append(text)
+            return child.read(at, f"${len(parameters)}")
+
+        cases = [(child.among([old], parameters), new) for old, new in self._renewed.items()]
+        news = [
+            f"CASE {' '.join(f'WHEN {case} THEN {given(at, new[at])}' for case, new in cases)} END"
+            for at in range(len(child.parts) if cases else 0)
+        ]
+        return "", child.among(self.values, parameters), news
+
+    def _joined(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+        """The same for many values, which are a relation."""
+        child = self.link.child
+        columns: list[str] = []
+
+        def column(at: int, texts: list[str | None]) -> str:
+            parameters.append(texts)
+            name = f'"duckraft {len(columns)}"'
+            columns.append(f"{child.read(at, f'unnest(CAST(${len(parameters)} AS VARCHAR[]))')} AS {name}")
+            return name
+
+        renewed = self._renewed.values()
+        terms = [
+            f"{part} = {column(at, [old[at] for old in self.values])}"
+            for at, part in enumerate(child.compared)
+        ]
+        news = [column(at, [new[at] for new in renewed]) for at in range(len(child.parts) if renewed else 0)]
+        return f"(SELECT {', '.join(columns)}) AS {_OLD}", " AND ".join(terms), news

@@ -1,0 +1,42 @@
+"""DML in a form that DuckDB can bind, to describe or prepare it.
+
+A shard lacks the keys that duckraft enforces itself. A distributed table has no shard here and its name is a view, so
+its empty stand-in becomes the target.
+"""
+
+from __future__ import annotations
+
+from ....gateway.shards.stub_tables import empty_table
+from ....parser.classify import StatementKind
+from ....parser.dml import without_schema
+from ....parser.names import folded
+from ....parser.target import find_target
+from ...context import Context
+
+_WRITES = frozenset(
+    {
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
+        StatementKind.COPY_FROM,
+    }
+)
+
+
+def bindable(context: Context, sql: str, kind: StatementKind) -> str:
+    """A text with the same parameters and result, which is not to be run. Raises ProgrammingError."""
+    gateway = context.gateway
+    if kind is StatementKind.INSERT and gateway.placed.tables:
+        from .conflicts import as_bindable  # Late: it needs the planner.
+
+        if (resolved := as_bindable(gateway, sql)) != sql:
+            return resolved
+    if kind in _WRITES and gateway.catalog.grouped and (target := find_target(sql)) is not None:
+        name, start, end = target
+        is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
+        if not is_hidden and (grouped := gateway.find_grouped(name)) is not None:
+            table = grouped.table
+            return sql[:start] + empty_table(table) + without_schema(sql[end:], table.schema, table.name)
+    return sql

@@ -1,0 +1,204 @@
+"""INSERT … ON CONFLICT about unique keys that duckraft keeps: no shard can tell whether a row is in conflict.
+
+Such a statement has its table alone. Its rows are staged at the gateway; those that are to be left out are deleted
+there, and DO UPDATE becomes a MERGE (`conflict.py`).
+Promises: what PostgreSQL does: rows count in their order, and one that is left out keeps no other away.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ....catalog.model import Table, UniqueKey
+from ....errors import ProgrammingError
+from ....gateway.composed import Composed
+from ....gateway.connections import SessionConnections
+from ....gateway.constraints.enforced_keys import KeptKeys, Key, key_of, unique_of
+from ....gateway.constraints.finder import numbered
+from ....gateway.gateway import Gateway
+from ....gateway.participants.interface import Participant
+from ....gateway.participants.unique_checks import keys_on_shards
+from ....gateway.participants.upserts import WHOLE_ROW
+from ....gateway.shards.binding import view_name
+from ....gateway.shards.definitions import Constraint, constraint_called
+from ....gateway.shards.names import user_table
+from ....gateway.shards.stub_tables import empty_table
+from ....parser.constraints import IndexClause, index_clause
+from ....parser.dml import without_schema
+from ....parser.insert import InsertParts, parse_conflict, parse_insert
+from ....parser.lexer import significant
+from ....storage import duck
+from ....types import quote_identifier
+from ..job import without_returning
+from ..staged_change import staging_table
+
+_NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*[(:]")
+_CASTS_TO_TEXT = [
+    [mark, *kind.split()] for mark in ("::", "as") for kind in ("text", "varchar", "character varying")
+]
+
+
+def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
+    """The keys by which rows of an INSERT are in conflict, if duckraft keeps one, or it is named; else none.
+
+    Raises ProgrammingError.
+    """
+    if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
+        return ()
+    uniques = gateway.shared(KeptKeys).of(table).uniques
+    lexemes = significant(parts.tail)
+    words = [lexeme.upper for lexeme in lexemes]
+    named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []
+    if words[2:4] == ["ON", "CONSTRAINT"] and len(named) == 3:
+        found = [one for one in uniques if one.definition.name.lower() == named[2].identifier.lower()]
+        if not found:
+            return [_key_called(gateway, table, named[2].identifier)]
+    elif named:
+        target = index_clause(parts.tail, named)
+        found = [one for one in uniques if target is not None and _is_meant(table, one.definition, target)]
+        if not found and target is not None and not all(target.columns):
+            return [_indexed_key(gateway, table, target)]
+        found = sorted(found, key=lambda one: (one.definition.deferrable, bool(one.definition.condition)))[:1]
+    elif not (found := list(uniques)):
+        return ()
+    if any(one.definition.deferrable for one in found):
+        raise ProgrammingError(
+            "ON CONFLICT does not support deferrable unique constraints as arbiters", sqlstate="55000"
+        )
+    keys = [one.key for one in found]
+    if not named:
+        keys += [
+            key_of(gateway, table, key.columns) for key in keys_on_shards(gateway, table) if all(key.columns)
+        ]
+    if len(keys) > 1 and not parts.ignores:
+        raise ProgrammingError(
+            "Conflict target has to be provided for a DO UPDATE operation when the table has multiple"
+            " UNIQUE/PRIMARY KEY constraints",
+            sqlstate="42000",
+            hint="Specify the columns of one constraint after ON CONFLICT.",
+        )
+    return keys
+
+
+def as_bindable(gateway: Gateway, sql: str) -> str:
+    """A change in which a shard finds the same names, types and result, though it has not the key of its ON CONFLICT.
+
+    It is not to be run. Raises ProgrammingError.
+    """
+    parts = parse_insert(sql) if "INSERT" in sql.upper() else None
+    table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
+    if parts is None or table is None or not (kept_conflict(gateway, table, parts) or table.local_keys):
+        return sql
+    name = empty_table(table) if table.is_distributed else user_table(table)
+    target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
+    parts = replace(parts, tail=without_schema(parts.tail, table.schema, table.name))
+    prefix, conflict = parts.prefix, parse_conflict(parts.tail)
+    if conflict is not None:
+        update = (
+            f"UPDATE {target} SET {conflict.sets}\nFROM (SELECT {WHOLE_ROW} AS excluded FROM {name})"
+            f" WHERE {conflict.condition or 'true'}\nRETURNING 1"
+        )
+        prefix = f'{prefix + "," if prefix.strip() else "WITH"} "duckraft conflict" AS ({update}) '
+    return f"{prefix}INSERT INTO {target} {parts.body}\n{_returning(parts)}"
+
+
+def without_conflicts(
+    connections: SessionConnections,
+    participant: Participant,
+    keys: Sequence[Key],
+    parts: InsertParts,
+    rows: str,
+) -> InsertParts:
+    """Delete the staged rows that DO NOTHING leaves out; gives the INSERT for the others. Raises errors.Error."""
+    connection, table = connections.gateway, view_name(keys[0].table)
+    with staging_table(connection) as numbers:
+        for key in keys:
+            # The row numbers of the staged rows become a column, which any plan can move.
+            new = f"SELECT rowid AS number, {numbered(key.texts)} FROM {rows}"
+            duck.execute(connection, f"CREATE OR REPLACE TABLE {numbers} AS {new}")
+            same = " AND ".join(f"new.v{at} = old.v{at}" for at in range(len(key.texts)))
+            old = f"SELECT {numbered(key.texts)} FROM {table}"
+            taken = f"SELECT number FROM {numbers} AS new JOIN ({old}) AS old ON {same}"
+            with participant.reading(Composed(((taken, None),)), None, table) as source:
+                duck.execute(connection, f"DELETE FROM {rows} WHERE rowid IN ({source.sql})")
+    keep_first(connection, keys, rows)
+    return replace(parts, verb="INSERT INTO", tail=_returning(parts))
+
+
+def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> int:
+    """Delete the staged rows that have a value of one before them which stays; how many. Raises errors.Error."""
+    firsts = ", ".join(
+        f"CASE WHEN {key.present} THEN system.main.min(rowid) OVER (PARTITION BY {', '.join(key.texts)})"
+        f" ELSE rowid END"
+        for key in keys
+    )
+    # A row that is the first by all keys stays for certain. Those behind it go, and then others are the first.
+    sql = (
+        f"WITH known AS (SELECT rowid AS number, [{firsts}] AS firsts FROM {rows}),"
+        " staying AS (SELECT number FROM known WHERE system.main.list_min(firsts) = number)"
+        f" DELETE FROM {rows} WHERE rowid IN (SELECT number FROM (SELECT number, unnest(firsts) AS first FROM known)"
+        " WHERE first < number AND first IN (FROM staying))"
+    )
+    count = 0
+    while deleted := duck.rows(connection, sql)[0][0]:
+        count += deleted
+    return count
+
+
+def _returning(parts: InsertParts) -> str:
+    return parts.tail[len(without_returning(parts.tail)) :]
+
+
+def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
+    """Return the local key of this name. Raises ProgrammingError."""
+    found: UniqueKey | Constraint | None = next(
+        (one for one in table.local_keys if one.name.lower() == name.lower()), None
+    )
+    if found is None:
+        with gateway.asking(about_rows=False) as connection:
+            found = constraint_called(connection, table, name)
+    if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE"):
+        raise ProgrammingError(f'table "{table.name}" has no unique constraint "{name}"', sqlstate="42704")
+    return key_of(gateway, table, found.columns)
+
+
+def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
+    """Return the local key on expressions that a target names. Raises ProgrammingError."""
+    for key in keys_on_shards(gateway, table):
+        if _is_meant(table, key, target):
+            return unique_of(gateway, table, key).key
+    raise ProgrammingError(
+        "there is no unique or exclusion constraint matching the ON CONFLICT specification",
+        sqlstate="42P10",
+        hint=f'Use the columns, expressions and condition of a unique index on "{table.name}".',
+    )
+
+
+def _is_meant(table: Table, key: UniqueKey, target: IndexClause) -> bool:
+    """Whether the target of an ON CONFLICT names a key; a partial one with its condition."""
+    if key.condition and _bare(table, key.condition) != _bare(table, target.condition):
+        return False
+    return {_bare(table, one) for one in key.parts} == {_bare(table, one) for one in target.parts}
+
+
+def _bare(table: Table, expression: str) -> tuple[str, ...]:
+    """Returns the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
+
+    pg_dump writes such a cast for each use of a varchar column.
+    """
+    strings = {one.name.lower() for one in table.columns if one.type == "VARCHAR"}
+    words: list[str] = []
+    for one in significant(expression):
+        if one.text == "." and words[-1:] in ([table.name.lower()], [table.schema.lower()]):
+            words.pop()
+        elif one.text not in ("(", ")"):
+            words.append(one.text if one.string is not None else one.identifier.lower())
+        for cast in _CASTS_TO_TEXT:
+            at = len(words) - len(cast) - 1
+            if at >= 0 and words[at + 1 :] == cast and (words[at] in strings or words[at].endswith("'")):
+                del words[at + 1 :]
+                if cast[0] == "as" and words[at - 1] == "cast":
+                    del words[at - 1]
+    return tuple(words)

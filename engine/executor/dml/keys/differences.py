@@ -1,0 +1,142 @@
+"""Which values of keys a statement has brought to a table, and which it has taken away.
+
+DuckDB tells neither. Inserted rows are known by their numbers; for any other change the values of the rows that it has
+locked are read before it and behind it. Each shard counts by itself: a row that has moved has gone, and come.
+Promises: a value that stays where it is, as in an UPDATE that sets what was there, is not told.
+Leaves to others: what follows from it (`enforcement.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from typing import Any
+
+from ....catalog.model import Table
+from ....errors import DataError
+from ....gateway.connections.locked_rows import PinnedKey
+from ....gateway.constraints.enforced_keys import FEW, Key, Value
+from ....gateway.constraints.finder import Finder, numbered
+from ....gateway.participants.interface import Scan, Scans
+from ....sharding.keys import types_of
+from ....types import quote_identifier
+from ..write_target import WriteTarget
+
+Placed = tuple[int, Value]
+"""A shard of the table, and the value of a row there."""
+
+_MOST_READ = 4 * FEW
+"""Up to so many rows are compared in Python."""
+
+
+class Difference:
+    """That of one statement: made before it, told of its end by `finish`, asked behind that.
+
+    stack: gets what has to be closed then. Raises errors.Error.
+    """
+
+    def __init__(
+        self,
+        finder: Finder,
+        target: WriteTarget,
+        keys: Sequence[Key],
+        stack: ExitStack,
+        *,
+        only_inserts: bool,
+    ) -> None:
+        self._finder = finder
+        self._table = table = target.table
+        self._texts = list(dict.fromkeys(text for key in keys for text in key.texts))
+        shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
+        self.newer = finder.participant(table).marks(table, shards) if only_inserts else None
+        """If the statement only inserts, by shard the mark after which its rows come."""
+        region = None if only_inserts or target.keys is None else rows_with(table, target.keys)
+        self._queries = {
+            shard: Scan(
+                f"{shard} AS shard, {numbered(self._texts)}", region or "true", (self.newer or {}).get(shard)
+            )
+            for shard in shards
+        }
+        self._before = [] if only_inserts else self._read(self._queries)
+        self._after: list[tuple[Any, ...]] | None = None
+        if self._before is None:
+            self._gathering = stack.enter_context(finder.gathering())
+            self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
+
+    def finish(self, rows: int) -> None:
+        """The statement has run, and changed so many rows."""
+        if self._before is None:
+            self._relations.append(self._gathering.relation(self._table, self._queries))
+        elif self.newer is not None:
+            if rows > _MOST_READ:
+                return
+            written = self._finder.written(self._table)
+            self._after = self._read({shard: sql for shard, sql in self._queries.items() if shard in written})
+        else:
+            self._after = self._read(self._queries)
+
+    def come(self, key: Key) -> tuple[Placed, ...] | None:
+        """The values that have come, once for each row; None if they are more than `FEW`."""
+        if self._before is None:
+            found = self._except(key, *reversed(self._relations), limit=FEW + 1)
+        elif self._after is None:
+            return None
+        else:
+            found = list((self._counted(key, self._after) - self._counted(key, self._before)).elements())
+        return tuple(found) if len(found) <= FEW else None
+
+    def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
+        """The values that have left their shard; None if they are more than `FEW`, unless all are wanted."""
+        if self._before is None:
+            found = self._except(key, *self._relations, limit=None if are_all_wanted else FEW + 1)
+        elif self._after is None:  # A statement that inserts, too. Any may be gone.
+            found = list(self._counted(key, self._before))
+        else:
+            found = list(self._counted(key, self._before) - self._counted(key, self._after))
+        return frozenset(value for _, value in found) if are_all_wanted or len(found) <= FEW else None
+
+    def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
+        """Their rows; None if these are many."""
+        limited = {
+            shard: replace(one, condition=f"{one.condition} LIMIT {_MOST_READ + 1}")
+            for shard, one in scans.items()
+        }
+        found = self._finder.rows(self._table, limited)
+        return found if len(found) <= _MOST_READ else None
+
+    def _counted(self, key: Key, rows: Iterable[tuple[Any, ...]]) -> Counter[Placed]:
+        places = [1 + self._texts.index(text) for text in key.texts]
+        placed = ((row[0], tuple(row[at] for at in places)) for row in rows)
+        return Counter(one for one in placed if None not in one[1])
+
+    def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[Placed]:
+        """The values that one relation has more often than the other."""
+        names = [f"v{self._texts.index(text)}" for text in key.texts]
+        select = f"SELECT shard, {', '.join(names)} FROM {{}} WHERE {' AND '.join(f'{n} IS NOT NULL' for n in names)}"
+        query = f"{select.format(one)} EXCEPT ALL {select.format(other)} LIMIT {limit or 'ALL'}"
+        return [(row[0], row[1:]) for row in self._gathering.rows(query)]
+
+
+def rows_with(table: Table, keys: Iterable[PinnedKey]) -> str | None:
+    """The condition for the rows that have these shard keys; None if it cannot be written."""
+    kinds = types_of(table.strategy.key)
+    names = [
+        kind.comparable_sql(quote_identifier(name)) for kind, name in zip(kinds, table.shard_key, strict=True)
+    ]
+    rows: list[str] = []
+    for _, key in keys:
+        terms = []
+        for kind, name, canonical in zip(kinds, names, key, strict=True):
+            if canonical is None:
+                terms.append(f"{name} IS NULL")
+            elif kind.is_shared(canonical):
+                return None
+            else:
+                try:
+                    terms.append(f"{name} = {kind.literal(kind.value_of(canonical))}")
+                except DataError:
+                    return None
+        rows.append(" AND ".join(terms))
+    return f"({' OR '.join(rows)})" if rows else "false"

@@ -1,0 +1,159 @@
+"""A write under constraints that span shards: it runs, then its foreign key actions, then all checks.
+
+Promises: checks come last, so that rows which several keys take away in turn are no orphans in between. A chain of
+rows that refer to each other may be of any length.
+Leaves to others: which values have changed (`differences.py`), what keys do (`actions.py`), how they are checked
+(`gateway/constraints/checks.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+from ....gateway.connections.key_checking import Work
+from ....gateway.connections.transactions import SessionTransactions
+from ....gateway.constraints.checks import LinkCheck, UniqueCheck
+from ....gateway.constraints.enforced_keys import FEW, Link, RowChange, TableKeys
+from ....gateway.constraints.finder import Finder
+from ....gateway.results.result import Result
+from ....parser.statement import Statement
+from ....types import Parameters
+from ...context import Context
+from ..targets import WriteTargets
+from ..write_target import WriteTarget
+from .actions import Action
+from .differences import Difference
+from .renewals import Renewals
+
+Change = Callable[[Context, Statement, Parameters], Result]
+
+
+def keeping(
+    context: Context, targets: Sequence[WriteTarget], run: Callable[[], Result], change: Change
+) -> Result:
+    """What `run` gives, which changes these targets; they are locked. Raises errors.Error.
+
+    change: runs another statement in the same transaction.
+    """
+    breaking = [target for target in targets if target.breaks]
+    if not breaking:
+        return run()
+    # The checks of a load restart no writer, so its rows need not be kept for that.
+    is_load = all(target.change.only_inserts and target.keys is None for target in breaking)
+    with working(context.connections.transactions, has_several=not is_load) as work:
+        return _Keeper(context, change, work).run(breaking, run)
+
+
+@contextmanager
+def working(transactions: SessionTransactions, *, has_several: bool = True) -> Iterator[Work]:
+    """The work of the outermost statement, which is done when that has run.
+
+    has_several: whether its transaction, if nobody began it, must be one that several statements can share.
+    """
+    keys = transactions.keys
+    if keys.work is not None:
+        yield keys.work
+        return
+    transaction = transactions.open()
+    is_implicit, work = transaction.implicit, Work()
+    keys.work, transaction.implicit = work, is_implicit and not has_several
+    try:
+        yield work
+        transactions.write_sets.spill()
+        while work.actions:
+            work.actions.popleft()()
+        keys.check(work.checks)
+        if is_implicit:
+            keys.finish()
+    finally:
+        keys.work, transaction.implicit = None, is_implicit
+        if is_implicit:
+            keys.clear()
+
+
+class _Keeper:
+    """Runs one statement, and adds to the work what follows from it."""
+
+    def __init__(self, context: Context, change: Change, work: Work) -> None:
+        self._context = context
+        self._change = change
+        self._work = work
+        self._finder = Finder(context.gateway, context.connections)
+
+    def run(self, targets: Sequence[WriteTarget], run: Callable[[], Result]) -> Result:
+        """Only a TRUNCATE has several targets."""
+        change, breaks = targets[0].change, targets[0].breaks
+        if change.empties:
+            result = run()
+            links = [link for one in targets for link in one.breaks.children if result.rowcount]
+            self._work.checks += [LinkCheck(self._finder, link, None, are_gone=True) for link in links]
+            return result
+        connections = self._context.connections
+        renewals = Renewals([link for link in breaks.children if _needs_renewals(link, change)])
+        with ExitStack() as stack:
+            difference = Difference(
+                self._finder, targets[0], breaks.keys, stack, only_inserts=change.only_inserts
+            )
+            if renewals.links:
+                connections.transactions.keys.on_staged = partial(renewals.note, connections.gateway)
+            try:
+                result = run()
+            finally:
+                connections.transactions.keys.on_staged = None
+            if result.rowcount:
+                difference.finish(result.rowcount)
+                self._note_come(breaks, difference, result.rowcount)
+                for link in breaks.children:
+                    self._note_gone(link, change, difference, renewals)
+        return result
+
+    def _note_come(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
+        only_new = difference.newer is not None
+        for unique in breaks.uniques:
+            placed = difference.come(unique.key)
+            if placed != ():
+                self._work.checks.append(UniqueCheck(self._finder, unique, placed, rows))
+        for link in breaks.parents:
+            placed = difference.come(link.child)
+            if placed != ():
+                values = None if placed is None else frozenset(value for _, value in placed)
+                self._work.checks.append(
+                    LinkCheck(self._finder, link, values, are_gone=False, only_new=only_new)
+                )
+
+    def _note_gone(self, link: Link, change: RowChange, difference: Difference, renewals: Renewals) -> None:
+        definition, is_told = link.definition, link in renewals.links
+        acts_on_delete = change.deletes and link.acts_on_delete
+        gone = difference.gone(link.parent, are_all_wanted=acts_on_delete and not is_told)
+        actions: list[Action] = []
+        if acts_on_delete and (deleted := renewals.deleted[link] if is_told else gone):
+            actions.append(Action(link, definition.on_delete, dict.fromkeys(deleted)))
+        if is_told and link.acts_on_update and renewals.renewed[link]:
+            actions.append(Action(link, definition.on_update, renewals.renewed[link]))
+        if gone is not None and not (gone := gone.union(*(action.values for action in actions))):
+            return
+        verbs = [definition.on_delete] * change.deletes + [definition.on_update] * change.may_set(link.parent)
+        values = gone if gone is not None and len(gone) <= FEW else None
+        check = LinkCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
+        check.lock()  # Also if the check waits: from now on no row comes that refers to them.
+        self._work.actions += [partial(self._act, action) for action in actions]
+        self._work.checks.append(check)
+
+    def _act(self, action: Action) -> None:
+        context = self._context
+        found = action.statement(self._finder, context.gateway.shared(WriteTargets).of)
+        if found is not None:
+            wants_exact, shards = context.connections.wants_exact, context.execution.shards
+            self._change(context, *found)
+            context.connections.wants_exact = wants_exact
+            context.execution.shards = {*shards, *context.execution.shards}
+
+
+def _needs_renewals(link: Link, change: RowChange) -> bool:
+    """Whether it matters, and only the statement itself can tell, which row has lost a value, and how."""
+    sets = change.renews and change.may_set(link.parent)
+    return (sets and link.acts_on_update) or (
+        change.deletes and link.acts_on_delete and (sets or change.inserts)
+    )

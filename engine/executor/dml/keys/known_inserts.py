@@ -1,0 +1,82 @@
+"""The keys of a one-row INSERT of a known shape: they are checked before it runs, so that it can take the fast path.
+
+Promises: a row is let through only if it breaks no key. Any other takes the path of all changes, which tells why not.
+Leaves to others: the shape (`shapes.py`), the row itself (`small_writes.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from ....gateway.constraints.checks import LinkCheck, UniqueCheck
+from ....gateway.constraints.enforced_keys import Link, TableKeys, Unique
+from ....gateway.constraints.finder import Finder
+from ....lazy import dataclass
+from ....planner.comparison import Constant
+from ....types import Parameters
+from ...context import Context
+from ..write_target import WriteTarget
+from .listed_keys import Given, ListedRows
+from .lock_scope import lock_with_parents
+
+
+@dataclass(frozen=True, slots=True)
+class InsertedKeys:
+    """What the row gives to each key that it can break."""
+
+    uniques: tuple[tuple[Unique, Given], ...]
+    parents: tuple[tuple[Link, Given], ...]
+
+    @classmethod
+    def of(
+        cls, breaks: TableKeys, rows: ListedRows, with_slot: Callable[[Constant], Constant | None]
+    ) -> InsertedKeys | None:
+        """None unless all are constants. with_slot: ties one to its place in the statement."""
+        if any(one.definition.deferrable for one in breaks.uniques) or not all(
+            one.by_value for one in breaks.parents
+        ):
+            return None
+        found: list[Given] = []
+        for key in breaks.keys:
+            given = rows.given(key)
+            if given is None or len(given.rows) > 1:
+                return None
+            placed = tuple(tuple(filter(None, map(with_slot, row))) for row in given.rows)
+            if any(len(row) < len(key.columns) for row in placed):
+                return None
+            found.append(Given(key, placed))
+        count = len(breaks.uniques)
+        return cls(
+            tuple(zip(breaks.uniques, found[:count], strict=True)),
+            tuple(zip(breaks.parents, found[count:], strict=True)),
+        )
+
+    def admit(
+        self, context: Context, target: WriteTarget, parameters: Parameters, literals: Sequence[str]
+    ) -> bool:
+        """Lock the row and its values; whether it can be inserted without a check behind it. Raises errors.Error."""
+        finder = Finder(context.gateway, context.connections)
+        shard = target.table.placements.index(target.shards[0])
+        uniques: list[UniqueCheck] = []
+        links: list[LinkCheck] = []
+        for unique, given in self.uniques:
+            if (values := given.values(parameters, literals)) is None:
+                return False
+            uniques += [UniqueCheck(finder, unique, ((shard, value),)) for value in values]
+        for link, given in self.parents:
+            if (values := given.values(parameters, literals)) is None:
+                return False
+            links += [
+                LinkCheck(finder, link, frozenset([value]), are_gone=False, only_new=True) for value in values
+            ]
+        lock_with_parents(finder, target, links)
+        transactions = finder.transactions
+        waiting = [
+            one for one in links if transactions.explicit is not None and transactions.keys.defers(one)
+        ]
+        if not all(one.would_hold() for one in uniques) or not all(
+            one in waiting or one.would_hold() for one in links
+        ):
+            return False
+        transactions.keys.check(waiting)
+        return True

@@ -1,0 +1,76 @@
+"""The values that the VALUES list of an INSERT gives to keys, known before it runs.
+
+They are kept as the places of their constants, so that they can be worked out for each statement of the same shape.
+Promises: what is not certain is told as None.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from sqlglot import exp
+
+from ....catalog.model import Table
+from ....gateway.columns import insertable_columns
+from ....gateway.constraints.enforced_keys import Key, Value
+from ....gateway.gateway import Gateway
+from ....lazy import dataclass
+from ....parser.insert import InsertParts
+from ....planner.analysis import analyse
+from ....planner.comparison import Constant, constant_of
+from ....types import Parameters
+from ..pinned_keys import MOST_KEYS
+
+
+@dataclass(frozen=True, slots=True)
+class Given:
+    """rows: of each, the constants for the columns of the key."""
+
+    key: Key
+    rows: tuple[tuple[Constant, ...], ...]
+
+    def values(self, parameters: Parameters, literals: Sequence[str] | None = None) -> list[Value] | None:
+        """Those of the rows that have one."""
+        found: list[Value] = []
+        for row in self.rows:
+            given = [constant.value(parameters, literals) for constant in row]
+            if all(one is not None for one in given):
+                value = self.key.value_of(given)
+                if value is None:
+                    return None
+                found.append(value)
+        return found
+
+
+class ListedRows:
+    """The rows of an INSERT, if it has a short VALUES list. sql: with its parameters numbered."""
+
+    def __init__(self, gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> None:
+        columns = insertable_columns(gateway, table)
+        self.names = [name.lower() for name in parts.columns or [one.column.name for one in columns]]
+        self._nulls = {one.column.name.lower() for one in columns if one.default is None}.difference(
+            self.names
+        )
+        analysis = analyse(sql, gateway.placed) if parts.is_values and not parts.by_name else None
+        found = None if analysis is None or len(analysis.refs) != 1 else analysis.root.args.get("expression")
+        is_short = isinstance(found, exp.Values) and len(found.expressions) <= MOST_KEYS
+        self.values: exp.Values | None = found if is_short else None
+
+    def given(self, key: Key) -> Given | None:
+        """What they give to a key; None if that is not all constants."""
+        names = [name.lower() for name in key.columns]
+        if self.values is None or key.condition:
+            return None
+        if not self._nulls.isdisjoint(names):
+            return Given(key, ())
+        if not set(names) <= set(self.names):
+            return None
+        rows: list[tuple[Constant, ...]] = []
+        for row in self.values.expressions:
+            if not isinstance(row, exp.Tuple) or len(row.expressions) != len(self.names):
+                return None
+            constants = [constant_of(row.expressions[self.names.index(name)]) for name in names]
+            rows.append(tuple(constant for constant in constants if constant is not None))
+            if len(rows[-1]) < len(names):
+                return None
+        return Given(key, tuple(rows))

@@ -1,0 +1,183 @@
+"""What a write locks before it runs, where constraints allow less than its table or require an order.
+
+A statement that names its rows by a unique key locks these rows, as one does that names them by the shard key. If the
+key has no such row, it locks the value, so that none comes.
+Promises: the statement can write no row that is not locked, also when it is run again from the log.
+Leaves to others: the locks of the values that it changes (`gateway/constraints/checks.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from ....gateway.connections.locked_rows import PinnedKey, lock_order
+from ....gateway.constraints.checks import LinkCheck, lock_unique
+from ....gateway.constraints.enforced_keys import KeptKeys, Unique, Value, shard_key_of
+from ....gateway.constraints.finder import Finder, all_shards
+from ....gateway.participants.interface import Scan
+from ....parser.classify import StatementKind
+from ....parser.fingerprint import number_parameters
+from ....parser.insert import InsertParts, parse_insert
+from ....parser.isolation import Isolation
+from ....parser.statement import Statement
+from ....planner.unique_keys import named_values
+from ....sharding import CANNOT_TELL
+from ....sharding.keys import types_of
+from ....types import Parameters
+from ...context import Context
+from ..conflict import moving_conflict
+from ..dml import planned_change
+from ..insert import keys_of_values
+from ..write_target import WriteTarget
+from .conflicts import kept_conflict
+from .differences import rows_with
+from .listed_keys import ListedRows
+
+Named = Sequence[tuple[Unique, Collection[Value]]]
+
+
+def narrowed(
+    context: Context, statement: Statement, parameters: Parameters, targets: tuple[WriteTarget, ...]
+) -> tuple[WriteTarget, ...]:
+    """The targets of a change, with the keys of its rows if unique keys tell them; these are locked by then.
+
+    Raises errors.Error.
+    """
+    if len(targets) != 1 or not (targets[0].table.global_keys or targets[0].table.foreign_keys):
+        return targets
+    (target,) = targets
+    finder = Finder(context.gateway, context.connections)
+    sql = number_parameters(statement.text)
+    if statement.kind is StatementKind.INSERT:
+        return (_of_insert(finder, target, sql, parameters),)
+    if statement.kind in (StatementKind.UPDATE, StatementKind.DELETE) and target.keys is None:
+        return (_of_change(finder, target, sql, parameters),)
+    return targets
+
+
+def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkCheck]) -> None:
+    """Lock the rows of an INSERT, and the values to which they refer. Raises errors.Error.
+
+    Who has deleted one of these may need the rows of this table for what its foreign key does; who has these rows may
+    be about to delete one. So it waits for either without holding the other.
+    """
+    participant = finder.participant(target.table)
+    acting = [one for one in links if one.link.acts_on_delete or one.link.acts_on_update]
+    participant.lock(target)
+    while (taken := next((one for one in acting if not one.lock("skip")), None)) is not None:
+        participant.unlock(target)
+        taken.lock("pass")
+        participant.lock(target)
+
+
+def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
+    gateway, table, parts = finder.gateway, target.table, parse_insert(sql)
+    acting = [
+        one for one in target.breaks.parents if one.by_value and (one.acts_on_delete or one.acts_on_update)
+    ]
+    if parts is None or not (acting or parts.resolves):
+        return target
+    rows = ListedRows(gateway, table, parts, sql)
+    named = _in_conflict(finder, target, parts, rows, parameters)
+    if named is not None:
+        return named
+    links: list[LinkCheck] = []
+    for link in acting:
+        given = rows.given(link.child)
+        values = None if given is None else given.values(parameters)
+        if values:
+            links.append(LinkCheck(finder, link, frozenset(values), are_gone=False))
+    if links:
+        lock_with_parents(finder, target, links)
+    return target
+
+
+def _in_conflict(
+    finder: Finder, target: WriteTarget, parts: InsertParts, rows: ListedRows, parameters: Parameters
+) -> WriteTarget | None:
+    """An INSERT … ON CONFLICT with its own rows and those that they can meet; None if these cannot be told."""
+    table = target.table
+    keys = kept_conflict(finder.gateway, table, parts)
+    if not keys or rows.values is None or not table.shard_key or moving_conflict(table, parts) is not None:
+        return None
+    pinned = keys_of_values(table, rows.names, rows.values)
+    own = None if pinned is None else pinned.keys(parameters)
+    if own is None or parts.verb == "INSERT OR REPLACE INTO":
+        return None
+    named: list[tuple[Unique, Collection[Value]]] = []
+    for unique in finder.gateway.shared(KeptKeys).of(table).uniques:
+        if unique.key in keys:
+            given = rows.given(unique.key)
+            values = None if given is None else given.values(parameters)
+            if values is None:
+                return None
+            named.append((unique, values))
+    return _with_rows(finder, target, named, own)
+
+
+def _of_change(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
+    planned = planned_change(finder.gateway, sql, parameters) if target.table.global_keys else None
+    if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
+        return target
+    key, comparisons = planned.by_unique
+    unique = finder.gateway.shared(KeptKeys).of(target.table).unique(key)
+    values = unique.key.values_of(named_values(comparisons, parameters))
+    return target if values is None else _with_rows(finder, target, [(unique, values)], ()) or target
+
+
+def _with_rows(
+    finder: Finder, target: WriteTarget, named: Named, own: Sequence[PinnedKey]
+) -> WriteTarget | None:
+    """Lock the rows that have these values, and others besides; the target with their keys, if those can be told."""
+    transactions = finder.transactions
+    transaction = transactions.open()
+    if transaction.isolation is Isolation.REPEATABLE_READ:
+        transactions.snapshots.start_statement()
+    locked: set[PinnedKey] = set()
+    missed: set[tuple[Unique, Value]] = set()
+    while True:
+        keys, missing = set(own), set[tuple[Unique, Value]]()
+        for unique, values in named:
+            found = _rows_with(finder, unique, values)
+            if found is None:
+                return None
+            keys.update(found.values())
+            missing.update((unique, value) for value in values if value not in found)
+        narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True)
+        if rows_with(target.table, narrow.keys or ()) is None:
+            return None
+        # Until rows are locked, or values that none has, others may give these to other rows: so it looks again.
+        if not keys <= locked:
+            finder.participant(target.table).lock(narrow)
+            locked |= keys
+        elif not missing <= missed:
+            for unique, _ in named:
+                absent = [value for other, value in missing if other is unique]
+                lock_unique(finder, unique, absent)
+            missed |= missing
+        else:
+            return narrow
+
+
+def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dict[Value, PinnedKey] | None:
+    """By value, what its row is locked by; None if that cannot be told."""
+    key, table = unique.key, unique.key.table
+    if not values:
+        return {}
+    placing, kinds = shard_key_of(table), types_of(table.strategy.key)
+    parameters: list[object] = []
+    condition = key.among(values, parameters)
+    found: dict[Value, PinnedKey] = {}
+    select = ", ".join([*key.texts, *placing.texts])
+    queries = {shard: Scan(f"{shard}, {select}", condition) for shard in all_shards(table)}
+    for shard, *texts in finder.rows(table, queries, parameters):
+        value, own = tuple(texts[: len(key.texts)]), texts[len(key.texts) :]
+        typed = [None if text is None else kind.coerce(text) for kind, text in zip(kinds, own, strict=True)]
+        if CANNOT_TELL in typed:
+            return None
+        canonical = (
+            None if one is None else kind.canonical(one) for kind, one in zip(kinds, typed, strict=True)
+        )
+        found[value] = (table.placements[shard], tuple(canonical))
+    return found

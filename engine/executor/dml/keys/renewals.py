@@ -1,0 +1,46 @@
+"""Which value of a parent has become which other one, and which rows were deleted, by a statement that may do both.
+
+The values before and behind it cannot tell: two rows may have swapped theirs. So such a statement is computed at the
+gateway, where each row to change is staged with its old values and its new ones.
+Leaves to others: staging them (`computed_rows.py`), what is done about them (`actions.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....gateway.constraints.enforced_keys import Link, Value
+from ....parser.dml import Action
+from ....storage import duck
+from ..identity import old_name
+from ..staged_change import STEP, Step, value_name
+
+
+class Renewals:
+    """Those of one statement. links: the foreign keys that refer to its table and need to know."""
+
+    def __init__(self, links: Sequence[Link]) -> None:
+        self.links = links
+        self.deleted: dict[Link, set[Value]] = {link: set() for link in links}
+        self.renewed: dict[Link, dict[Value, tuple[str | None, ...] | None]] = {link: {} for link in links}
+
+    def note(self, connection: duck.Connection, steps: Sequence[Step], stage: str) -> None:
+        """Read them from the staged rows. Raises errors.Error."""
+        for link in self.links:
+            key, count = link.parent, len(link.parent.columns)
+            olds = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]
+            known = " AND ".join(f"{old_name(name)} IS NOT NULL" for name in key.columns)
+            for step in steps:
+                rows = f"FROM {stage} WHERE {STEP} = {step.number} AND {known}"
+                if step.action is Action.DELETE:
+                    self.deleted[link].update(duck.rows(connection, f"SELECT {', '.join(olds)} {rows}"))
+                elif step.action is Action.UPDATE:
+                    news = [
+                        key.text_of(at, value_name(step.number, name)) if name in step.columns else olds[at]
+                        for at, name in enumerate(key.columns)
+                    ]
+                    changes = " OR ".join(
+                        f"{old} IS DISTINCT FROM {new}" for old, new in zip(olds, news, strict=True)
+                    )
+                    found = duck.rows(connection, f"SELECT {', '.join(olds + news)} {rows} AND ({changes})")
+                    self.renewed[link].update((row[:count], row[count:]) for row in found)

@@ -1,0 +1,53 @@
+"""What a statement does to the rows of its target, told from its text.
+
+Promises: where that is not certain, more is told.
+"""
+
+from __future__ import annotations
+
+from ....gateway.constraints.enforced_keys import RowChange
+from ....parser.classify import StatementKind
+from ....parser.dml import Action, parse_change
+from ....parser.fingerprint import number_parameters
+from ....parser.insert import parse_conflict, parse_insert
+
+
+def change_of(kind: StatementKind, sql: str) -> RowChange:
+    """That of an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM."""
+    match kind:
+        case StatementKind.COPY_FROM:
+            return RowChange(inserts=True)
+        case StatementKind.TRUNCATE:
+            return RowChange(deletes=True, empties=True)
+        case StatementKind.DELETE:
+            return RowChange(deletes=True)
+        case StatementKind.INSERT:
+            return _of_insert(number_parameters(sql))
+        case _:
+            return _of_change(number_parameters(sql))
+
+
+def _of_insert(sql: str) -> RowChange:
+    parts = parse_insert(sql)
+    if parts is None:
+        return RowChange(inserts=True, sets=None)
+    if not parts.resolves or parts.ignores:
+        return RowChange(inserts=True)
+    if parts.verb == "INSERT OR REPLACE INTO":  # Its table has one unique key, which stays.
+        return RowChange(inserts=True, sets=None, renews=False)
+    conflict = parse_conflict(parts.tail)
+    return RowChange(
+        inserts=True, sets=None if conflict is None else frozenset(map(str.lower, conflict.columns))
+    )
+
+
+def _of_change(sql: str) -> RowChange:
+    change = parse_change(sql)
+    if change is None:
+        return RowChange(inserts=True, deletes=True, sets=None)
+    actions = {clause.action for clause in change.clauses}
+    updated = [clause for clause in change.clauses if clause.action is Action.UPDATE]
+    sets = None
+    if all(clause.columns is not None and clause.star is None for clause in updated):
+        sets = frozenset(name.lower() for clause in updated for name in clause.columns or ())
+    return RowChange(Action.INSERT in actions, Action.DELETE in actions, sets)

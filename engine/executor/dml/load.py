@@ -1,0 +1,417 @@
+"""Rows into shards, in bulk: one pass over a query's rows, dealt to one writer per shard as Arrow.
+
+A reader runs the query and cuts each batch (`scatter.py`); a bounded queue leads to each shard's writer, a thread that
+inserts what arrives through the table's participant. A small load needs no threads, and may join the memtable.
+Promises: memory is bounded by the queues; the first error of any reader or writer stops them all and is raised; whether
+anything is kept is decided by the caller's transactions, which the writers work in.
+Leaves to others: the query (`insert.py`, `copy_from.py`, `commands/ddl/tables.py`), the transactions
+(`gateway/connections`).
+"""
+
+from __future__ import annotations
+
+import contextvars
+import queue
+import threading
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import closing, nullcontext
+from dataclasses import replace
+from itertools import chain
+from typing import TYPE_CHECKING, TypeAlias
+
+from ...catalog.grouped import ByGroup
+from ...errors import DataError, NoShardError
+from ...gateway.connections import SessionConnections
+from ...gateway.participants.interface import Loader, Participant
+from ...gateway.participants.placed_rows import UNPLACED, are_placed
+from ...monitoring.recorder import CHANGE, Work, work
+from ...parser.parameters import parameters_in
+from ...sharding import HashStrategy, SpreadStrategy
+from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
+from ...storage import duck, interruption
+from ...storage.arriving import arriving
+from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
+from ...threads import start_thread
+from ...types import quote_identifier
+from ..queries.memory import limit_bytes
+from .duplicate_keys import repeated_rows
+from .job import SHARD, Load, Loaded, no_shard
+from .scatter import Piece, deal, scatter
+from .staged_load import load_staged, must_be_staged
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...gateway.participants.batches import LocalBatch
+    from .scatter import ShardNumbers
+
+BATCH_ROWS = 122_880
+"""DuckDB's row group: smaller batches cost more for each row, larger ones only memory."""
+
+BATCH_BYTES = 32 << 20
+"""Wide rows are joined only up to so many."""
+
+_ORDERED_BATCH_BYTES = 1 << 30
+"""The same where the first row of a key wins, which is certain only inside of a batch: see `Load.keeps_first`."""
+
+READ_ROWS = 20_480
+"""How many rows are asked of DuckDB at a time. It has the kernel clear new pages for each large batch, which takes
+longer than joining small ones; and the texts of a column can have no more than 2 GB in one."""
+
+QUEUED_BATCHES = 4
+_SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
+"""A load of up to this size is written without threads, or joins the memtable."""
+_Placed: TypeAlias = tuple[int, "pa.RecordBatch"]
+_POLL_S = 0.05
+_LEAST_BYTES = 1 << 18
+"""Of a batch or a chunk, however short memory is."""
+
+
+def load(
+    connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None = None
+) -> Loaded:
+    """Run the job. batch: locks its keys, if it is a batch for local shards. Raises errors.Error."""
+    if job.returning or must_be_staged(job.table):
+        return load_staged(connections, participant, job, batch)
+    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(job.table.placements))
+    # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
+    placement = None if job.keeps_first else participant.placement(job.table)
+    participant.prepare_load(job.table)
+    with closing(_numbered(connections, job, placement, batch_bytes)) as numbered:
+        pieces = _pieces(job, numbered if batch is None else map(batch.note, numbered), placement)
+        # An upsert is one statement for each shard, and has all its rows in memory in any case.
+        first, is_all = (list(pieces), True) if batch is not None and job.keeps_first else _beginning(pieces)
+        is_late = batch is not None and batch.lock_first(has_all_rows=is_all)
+        if batch is not None and is_all and batch.buffer(first):
+            for shard, rows in first:
+                with work(CHANGE, job.table.placements[shard]) as done:
+                    done.rows = rows.num_rows
+            return Loaded(sum(rows.num_rows for _, rows in first), [], ())
+        is_serial = is_all and sum(rows.num_rows for _, rows in first) <= _SMALL_ROWS
+        write = replace(job.write, is_checked_later=is_late, is_serial=is_serial)
+        with participant.loader(write, chunk_bytes) as loader:
+            lanes = _write(connections, job, loader, chain(first, pieces), is_serial=is_serial)
+    if batch is not None and is_late:
+        batch.check({shard: lane.count for shard, lane in lanes.items()})
+    if batch is not None and first:
+        batch.accept()
+    lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
+    return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
+
+
+def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
+    """Return the first pieces of a load, and whether it is so small that these are all."""
+    first, count, size_bytes = [], 0, 0
+    for shard, rows in pieces:
+        first.append((shard, rows))
+        count, size_bytes = count + rows.num_rows, size_bytes + rows.nbytes
+        if count > _SMALL_ROWS or size_bytes > _SMALL_BYTES:
+            return first, False
+    return first, True
+
+
+def _write(
+    connections: SessionConnections, job: Load, loader: Loader, pieces: Iterator[_Placed], *, is_serial: bool
+) -> dict[int, _Lane]:
+    failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
+    lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
+    if is_serial:
+        listed = list(pieces)
+        for shard, lane in lanes.items():
+            if own := [rows for number, rows in listed if number == shard]:
+                lane.write_all(own)
+        return lanes
+    # The query has been planned by now, so a LIMIT in it takes the rows that come first.
+    with nullcontext() if job.keeps_first else duck.unordered(connections.instance):
+        _feed(pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed)
+    _check(lanes.values())
+    return lanes
+
+
+def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
+    """The bytes of a batch, and of a lane's chunk for the log. limit: `memory_limit`, which counts neither.
+
+    The batches on their way take about a quarter as much as that, and so do the chunks of all lanes.
+    """
+    if limit is None:
+        return BATCH_BYTES, CHUNK_BYTES
+    quarter = limit // 4
+    return (
+        min(BATCH_BYTES, max(_LEAST_BYTES, quarter // (2 * QUEUED_BATCHES))),
+        min(CHUNK_BYTES, max(_LEAST_BYTES, quarter // lanes)),
+    )
+
+
+def _feed(
+    batches: Iterator[_Placed],
+    lanes: dict[int, _Lane],
+    failed: threading.Event,
+    *,
+    ends_in_turn: bool,
+) -> None:
+    """Hand every batch to its lane, and wait until all lanes are done.
+
+    ends_in_turn: a group locks the keys of a batch when its rows end, which must be in order.
+    """
+    try:
+        for shard, piece in batches:
+            lanes[shard].put(piece)
+            if failed.is_set():
+                break
+    except BaseException:
+        failed.set()
+        raise
+    finally:
+        # All first: a writer compresses most of its last rows only when it knows that they are the last.
+        for lane in lanes.values():
+            lane.end()
+            if ends_in_turn:
+                lane.join()
+        for lane in lanes.values():
+            lane.join()
+
+
+def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None) -> Iterator[_Placed]:
+    """(shard, rows) pieces of the query's result, in order.
+
+    With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
+    """
+    strategy, dealt = job.table.strategy, job.dealt
+    for batch in numbered:
+        rows = batch.select(range(batch.num_columns - 1))
+        if isinstance(strategy, SpreadStrategy):
+            yield from _gathered(deal(rows, dealt, strategy.shard_count))
+            dealt += rows.num_rows
+            continue
+        if batch.column(-1).null_count:
+            raise _no_shard(job, rows, batch.column(-1))
+        numbers, parts = _last_column(batch), 1
+        if placement is not None and job.table.shard_key:
+            inner = _last_column(rows)
+            parts = int(inner.max()) + 1
+            numbers = numbers.astype("uint32") * parts + inner
+        for number, piece in _gathered(scatter(rows, numbers, strategy.shard_count * parts)):
+            yield number // parts, piece
+
+
+def _last_column(batch: pa.RecordBatch) -> ShardNumbers:
+    import numpy as np
+
+    numbers = batch.column(-1)
+    # Not by `to_numpy`, which loads pandas.
+    return np.frombuffer(numbers.buffers()[1], np.uint16)[numbers.offset :][: len(numbers)]
+
+
+def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch]]:
+    """All at once, before the reader waits for a lane: from memory it takes a third longer than from the caches."""
+    return [(shard, piece.gathered()) for shard, piece in pieces]
+
+
+def _numbered(
+    connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
+) -> Generator[pa.RecordBatch, None, None]:
+    """The rows with their shard numbers last, in batches of at most about `BATCH_ROWS`, none of them empty."""
+    handed = connections.handed_rows
+    if (
+        handed is not None
+        and handed.is_from_coordinator
+        and HANDED_IN in job.query
+        and are_placed(handed.schema, job.table, job.columns)
+    ):
+        for batch in handed.take():
+            interruption.check()
+            if batch.num_rows:
+                yield _placed(job, batch.drop_columns(UNPLACED)) if UNPLACED in batch.schema.names else batch
+        return
+    most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
+    if handed is not None and _are_ready(job, handed.schema):
+        for batch in coalesced(_validated(handed.take()), BATCH_ROWS, most_bytes):
+            placed = _placed(job, named := batch.rename_columns(job.columns))
+            yield (
+                placed
+                if placement is None
+                else placed.add_column(named.num_columns, UNPLACED, placed.column(-1))
+            )
+        return
+    if _hashed_in_arrow(job) is None:
+        sql = job.numbered_query(placement)
+    else:
+        sql = job.query if placement is None else f"SELECT *, {placement} FROM ({job.query}\n)"
+    # The query of a batch casts all its columns, so none of them is an aggregate state.
+    is_plain = job.is_batch and all(one.type != "INTERVAL" for one in job.table.columns)
+    parameters = parameters_in(sql, job.parameters)
+    batches = duck.arrow_stream(
+        connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
+    )
+    with connections.snapshots.one_moment() if job.reads_tables else nullcontext(), closing(batches):
+        for batch in coalesced(batches, BATCH_ROWS, most_bytes):
+            yield _placed(job, batch)
+
+
+def _are_ready(job: Load, schema: pa.Schema) -> bool:
+    """Return whether rows that were handed in are what the job's query would make of them, and can be placed here."""
+    from ...storage.arrow_types import has_types  # Late: it needs Arrow.
+
+    is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
+    return is_unchanged and _hashed_in_arrow(job) is not None and has_types(schema, job.write.columns)
+
+
+def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
+    """Yield rows that DuckDB will not see before they are committed, and must not refuse then."""
+    import pyarrow as pa
+
+    for batch in rows:
+        interruption.check()
+        try:
+            batch.validate(full=True)
+        except pa.ArrowInvalid as error:
+            raise DataError(f"the rows are not valid Arrow: {error}", sqlstate="22000") from None
+        yield from (batch.slice(start, BATCH_ROWS) for start in range(0, batch.num_rows, BATCH_ROWS))
+
+
+def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
+    """Append the shard numbers to some rows, unless their query has computed them."""
+    if (strategy := _hashed_in_arrow(job)) is None:
+        return batch
+    columns = [batch.column(job.columns.index(name)) for name in job.table.shard_key]
+    groups = job.table.strategy.numbers if isinstance(job.table.strategy, ByGroup) else ()
+    return batch.append_column(SHARD, shard_numbers(strategy, columns, groups))
+
+
+def _hashed_in_arrow(job: Load) -> HashStrategy | None:
+    strategy = job.table.strategy
+    return hashed_in_arrow(strategy.parts if isinstance(strategy, ByGroup) else strategy)
+
+
+def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:
+    """The error that names the first row without a shard."""
+    import pyarrow.compute as compute
+
+    at = compute.index(numbers.is_null(), True).as_py()
+    key = [rows.column(rows.schema.get_field_index(name))[at].as_py() for name in job.table.shard_key]
+    return no_shard(job.table, key)
+
+
+def _check(lanes: Iterable[_Lane]) -> None:
+    """Raise what a writer has failed with, if one has."""
+    errors: list[BaseException] = []
+    for lane in lanes:
+        if lane.error is not None:
+            errors.append(lane.error)
+            lane.error = None
+    try:
+        if errors:
+            raise errors[0]
+    finally:
+        # An error knows the frames that it came through, and these the lanes: connections would stay open in a circle.
+        errors.clear()
+
+
+class _AbandonedError(Exception):
+    """The reader or another lane has failed, so the rows that have arrived are not to be written."""
+
+
+class _Lane:
+    """The queue and the writer thread of one shard; the thread starts with the first batch."""
+
+    def __init__(self, shard: int, loader: Loader, job: Load, failed: threading.Event) -> None:
+        self.count = 0
+        self._given = 0
+        self.error: BaseException | None = None
+        self._shard = shard
+        self._loader = loader
+        self._job = job
+        self._queue: queue.Queue[pa.RecordBatch | None] = queue.Queue(QUEUED_BATCHES)
+        self._failed = failed
+        self._keys: list[pa.RecordBatch] = []
+        """The unique columns of its rows, where these must be counted."""
+        self._thread: threading.Thread | None = None
+
+    def put(self, piece: pa.RecordBatch) -> None:
+        """Hand over some rows; waits while the writer is behind, unless something failed."""
+        if self._thread is None:
+            run = contextvars.copy_context().run
+            self._thread = start_thread(run, self._write, piece.schema, name=f"duckraft-load-{self._shard}")
+        while not self._failed.is_set():
+            try:
+                self._queue.put(piece, timeout=_POLL_S)
+                return
+            except queue.Full:
+                continue
+
+    def end(self) -> None:
+        """Tell the writer that nothing more comes."""
+        while self._thread is not None and self._thread.is_alive():
+            try:
+                self._queue.put(None, timeout=_POLL_S)
+                return
+            except queue.Full:
+                continue
+
+    def join(self) -> None:
+        """Wait for the writer."""
+        if self._thread is not None:
+            self._thread.join()
+
+    def lost(self, connection: duck.Connection) -> int:
+        """How many rows did not count, because one before them had their key."""
+        lost = self._given - self.count if self._job.unique else 0
+        if not (lost and self._job.has_condition):
+            return lost
+        with arriving(connection, ROWS_NAME, self._keys[0].schema, self._keys):
+            return repeated_rows(connection, ROWS_NAME, self._job.unique)
+
+    def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
+        """Write these rows, which are all, in the calling thread. Raises errors.Error."""
+        with work(CHANGE, self._job.table.placements[self._shard]) as done:
+            done.rows = sum(piece.num_rows for piece in pieces)
+            self._load(pieces[0].schema, iter(pieces), done)
+
+    def _load(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch], done: Work) -> None:
+        if self._job.has_condition:
+            batches = _with_keys_kept(batches, self._job.unique, self._keys)
+        self.count = self._loader(self._shard, schema, batches)
+        self._given, done.rows = done.rows, self.count
+
+    def _write(self, schema: pa.Schema) -> None:
+        try:
+            with work(CHANGE, self._job.table.placements[self._shard]) as done:
+                self._load(schema, _arriving(self._queue, self._failed, done), done)
+        except _AbandonedError as error:
+            error.__traceback__ = error.__context__ = None
+        except BaseException as error:  # Raised again by `load`, in the thread that waits for this one.
+            # Without the frames of this thread, which know the rows: DuckDB holds these as long as somebody does.
+            error.__context__ = None
+            self.error = error.with_traceback(None)
+            self._failed.set()
+
+
+def _with_keys_kept(
+    batches: Iterator[pa.RecordBatch], columns: Sequence[str], kept: list[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """The batches as they come. kept: gets these columns of them."""
+    for batch in batches:
+        kept.append(batch.select(list(columns)))
+        yield batch
+
+
+def _arriving(
+    batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work
+) -> Iterator[pa.RecordBatch]:
+    """The batches of a lane. done: told of the time it waits for them.
+
+    It knows no connection: DuckDB holds it, and would never be freed in such a circle.
+    """
+    while True:
+        try:
+            with done.waiting():
+                batch = batches.get(timeout=_POLL_S)
+        except queue.Empty:
+            if not failed.is_set():
+                continue
+        if failed.is_set():
+            raise _AbandonedError
+        if batch is None:
+            return
+        done.rows += batch.num_rows
+        yield batch

@@ -1,0 +1,90 @@
+"""Expressions of a change that would mean something else beside the rows as the gateway computes with them.
+
+There the target has columns of ours besides its own, and both sides of a MERGE are seen in every clause. Such an
+expression becomes a subquery over one row with just the columns that it should see: these are found first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import pairwise
+
+from ...parser.dml import ChangeParts, Clause, Match, relation_name, takes_all_columns
+from ...parser.lexer import significant
+from ...parser.reader import Piece
+from ...types import quote_identifier
+from .volatility import calls_unsteady_function
+
+
+def with_whole_rows(parts: ChangeParts, alias: str, columns: Sequence[str]) -> ChangeParts:
+    """The change with `t` as a value, `t.*` and `COLUMNS(…)` meaning the target's own columns, where that can be said.
+
+    It cannot in a condition that joins, and `COLUMNS` would mean those of a source too.
+    """
+
+    def shadowed(piece: Piece, *, is_condition: bool = False) -> Piece:
+        is_wider = parts.source is not None and any(one.upper == "COLUMNS" for one in significant(piece.text))
+        if is_wider or not takes_all_columns(piece.text, alias, columns):
+            return piece
+        return _over(piece, alias, columns, is_condition=is_condition)
+
+    condition = parts.condition
+    if condition is not None and parts.source is None:
+        condition = shadowed(condition, is_condition=True)
+    return replace(
+        parts, condition=condition, clauses=tuple(_changed(one, shadowed) for one in parts.clauses)
+    )
+
+
+def with_one_side(
+    parts: ChangeParts, alias: str, columns: Sequence[str], of_source: Callable[[], Sequence[str]]
+) -> ChangeParts:
+    """A MERGE whose subqueries find, in clauses for rows without a partner, the columns of the one side that there is.
+
+    of_source: gives the names of the source's columns.
+    """
+    source = None if parts.source is None else relation_name(parts.source.text)
+
+    def shadowed(match: Match, piece: Piece) -> Piece:
+        side = alias if match is Match.BY_SOURCE else source
+        lexemes = significant(piece.text)
+        if side is None or not any(one.upper in ("SELECT", "FROM") for one in lexemes):
+            return piece
+        bare = {
+            one.identifier.lower() for before, one in pairwise(lexemes[:1] + lexemes) if before.text != "."
+        }
+        of_both = bare.intersection(map(str.lower, of_source()))
+        doubtful = [column for column in columns if column.lower() in of_both]
+        return _over(piece, side, doubtful) if doubtful else piece
+
+    clauses = (
+        one if one.match is Match.MATCHED else _changed(one, partial(shadowed, one.match))
+        for one in parts.clauses
+    )
+    return replace(parts, clauses=tuple(clauses))
+
+
+def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
+    def changed(piece: Piece | None) -> Piece | None:
+        return None if piece is None else change(piece)
+
+    values = tuple(map(changed, clause.values))
+    return replace(
+        clause, condition=changed(clause.condition), values=values, message=changed(clause.message)
+    )
+
+
+def _over(piece: Piece, relation: str, columns: Sequence[str], *, is_condition: bool = False) -> Piece:
+    """The expression over a row with these columns of a relation, which is called as that is.
+
+    One that may give something else each time stays: DuckDB runs a subquery once for rows that are alike.
+    """
+    if calls_unsteady_function(piece.text):
+        return piece
+    name = quote_identifier(relation)
+    row = f"(SELECT {', '.join(f'{name}.{quote_identifier(column)}' for column in columns)}) AS {name}"
+    if is_condition:
+        return Piece(f"EXISTS (SELECT 1 FROM {row} WHERE {piece.text}\n)", None)
+    return Piece(f"(SELECT {piece.text}\nFROM {row})", None)

@@ -1,0 +1,57 @@
+"""Change capture for point statements (`catalog/capture.py`): the old and new rows go into the write sets."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import TYPE_CHECKING
+
+from ....catalog.capture import Capture, delta_columns, delta_id
+from ....gateway.shards.names import user_table
+from ....storage.operations import CAPTURED, Operation
+from ....transactions.transactions import note_append
+from ....transactions.write_set import RowLayout
+from ....types import Column, Row, quote_identifier
+from .values import type_name
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....transactions.transaction import Transaction
+
+
+class PointCapture:
+    """That of one table. held: the columns of its `RowLayout`. is_possible: whether they include the captured ones."""
+
+    def __init__(self, table: Table, held: Sequence[Column], capture: Capture) -> None:
+        positions = {one.name: at for at, one in enumerate(held)}
+        streamed = table.columns if capture.is_streamed else ()
+        wanted = [streamed, *map(delta_columns, capture.deltas)]
+        self.is_possible = all(one.name in positions for columns in wanted for one in columns)
+        self._key = table.key
+        self._streamed, *others = ([positions.get(one.name, 0) for one in columns] for columns in wanted)
+        self._deltas = [*zip(capture.deltas, map(_layout, capture.deltas), others, strict=True)]
+
+    def put(
+        self,
+        transaction: Transaction,
+        number: int,
+        old: Row | None,
+        new: Row | None,
+        changed: Collection[int] | None,
+    ) -> None:
+        """Capture a write to a shard. changed: the positions that an update sets."""
+        rows = [(weight, row) for weight, row in ((-1, old), (1, new)) if row is not None]
+        if self._streamed:
+            values = [(weight, *map(row.__getitem__, self._streamed)) for weight, row in rows]
+            transaction.write_set(number).captured.append(Operation(CAPTURED, [*self._key, values]))
+        for delta, layout, positions in self._deltas:
+            if changed is None or any(at in changed for at in positions):
+                place, id_ = delta.placements[0], delta_id(transaction.log_id)
+                note_append(transaction, delta, place)
+                writes = transaction.write_set(place)
+                for weight, row in rows:
+                    writes.put(layout, (), None, (id_, weight, *map(row.__getitem__, positions)), None)
+
+
+def _layout(delta: Table) -> RowLayout:
+    fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in delta.columns)
+    return RowLayout(delta.key, user_table(delta), fields, (), "false")

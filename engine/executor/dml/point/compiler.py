@@ -1,0 +1,265 @@
+"""Compiles the shape of a point statement: a SELECT, UPDATE or DELETE by the whole primary key, or INSERT … VALUES.
+
+A SELECT may name several keys, by IN or BETWEEN on one column of the key.
+
+Promises: a clause that is not understood makes the statement unsupported. That DuckDB accepts it is not checked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import field
+from typing import Any
+
+from sqlglot import exp
+
+from ....gateway.results.exact import are_exact
+from ....lazy import dataclass
+from ....parser.fingerprint import number_parameters, with_literals
+from ....parser.names import folded
+from ....planner.analysis import conjuncts
+from ....types import Column
+from ..shapes import markers_of, parameter_count
+from .expressions import NULL, Arguments, Compiler, Evaluate
+from .row_sets import RowSet, aggregate_of, comparable
+from .tables import PointTable, parsed, scope_of
+from .values import SIGNED, UnsupportedError
+
+Values = Callable[[Arguments], Sequence[Any]]
+Describe = Callable[[str], list[Column]]
+"""Gives the columns of a query."""
+
+MOST_READ_KEYS = 256
+"""DuckDB is faster for a query of more."""
+
+_CLAUSES: dict[type, tuple[str, ...]] = {
+    exp.Select: ("expressions", "from_", "where", "limit", "order", "distinct"),
+    exp.Update: ("this", "expressions", "where", "returning"),
+    exp.Delete: ("this", "where", "returning"),
+    exp.Insert: ("this", "expression", "conflict", "returning"),
+}
+_NO_POINT = "it does not name single rows of one table by their primary key"
+
+
+@dataclass(slots=True, eq=False)
+class PointPlan:
+    """All statements of one shape.
+
+    rows: the values of each inserted row; for other verbs, of the one primary key. filters: the further conditions on
+    an existing row. assigned: its new values by position. On conflict, both see the proposed row behind it.
+    columns, output: the result, and the positions of its values. fixed: the literals that must be as they were, by
+    their numbers. is_zoned: whether it is right only in the time zone UTC. checks_keys: whether an INSERT can violate a
+    constraint that spans shards. has_plain_output: whether Arrow made of the result's values is that of DuckDB.
+    key_set: in a query of several keys, the position of the column that tells them apart, and what gives its values.
+    row_set: what makes the result of such a query.
+    """
+
+    table: PointTable
+    verb: str
+    parameter_count: int
+    rows: list[list[Evaluate]] = field(default_factory=list)
+    filters: list[Evaluate] = field(default_factory=list)
+    assigned: dict[int, Evaluate] = field(default_factory=dict)
+    resolves_conflicts: bool = False
+    columns: list[Column] = field(default_factory=list)
+    output: list[int] = field(default_factory=list)
+    has_plain_output: bool = True
+    fixed: dict[int, str] = field(default_factory=dict)
+    is_zoned: bool = False
+    checks_keys: bool = False
+    key_set: tuple[int, Values] | None = None
+    row_set: RowSet = field(default_factory=RowSet)
+
+
+def compile_shape(
+    shape: str, literals: Sequence[str], find: Callable[[tuple[str, ...]], PointTable], describe: Describe
+) -> PointPlan:
+    """find: gives the table of a name. Raises UnsupportedError."""
+    markers = markers_of(shape, literals)
+    if markers is None:
+        raise UnsupportedError(_NO_POINT)
+    text = number_parameters(with_literals(shape, markers))
+    root, count = parsed(text), parameter_count(text)
+    _require(root, type(root), *_CLAUSES.get(type(root), ()))
+    target = (root.args.get("from_") or root).this
+    listed = target.expressions if isinstance(target, exp.Schema) else None
+    target = _require(target if listed is None else target.this, exp.Table, "this", "db", "catalog", "alias")
+    if not isinstance(target.this, exp.Identifier) or target.alias_column_names:
+        raise UnsupportedError(_NO_POINT)
+    table = find(tuple(filter(None, (target.text("catalog"), target.text("db"), target.name))))
+    slots = {marker.strip("'"): at for at, marker in enumerate(markers, count)}
+    compiler = Compiler({}, slots, dict(zip(markers, literals, strict=True)))
+    plan, scope = PointPlan(table, root.key.upper(), count), scope_of(table.columns, "", target.alias_or_name)
+    if isinstance(root, exp.Insert):
+        _insert(plan, compiler, listed, _require(root.expression, exp.Values, "expressions"))
+        compiler.columns = scope | scope_of(table.columns, "excluded", first=len(table.columns))
+        _conflict(plan, compiler, root.args.get("conflict"))
+    compiler.columns = scope
+    if not isinstance(root, exp.Insert):
+        _where(plan, compiler, root)
+    if isinstance(root, exp.Update):
+        _assignments(plan, compiler, root)
+    if plan.key_set is not None and any(item.find(exp.AggFunc) for item in root.expressions):
+        _aggregates(plan, compiler, root, describe)
+    else:
+        _output(plan, compiler, root)
+    if isinstance(root, exp.Select):
+        _order_and_limit(plan, compiler, root)
+    plan.has_plain_output = are_exact(plan.columns, [])
+    plan.fixed = {at: one for at, one in enumerate(literals) if at + count not in compiler.used}
+    plan.is_zoned |= compiler.is_zoned
+    return plan
+
+
+def _require(node: object, kind: type[exp.Expr], *parts: str) -> exp.Expr:
+    """The node, if it is of this kind and has no other parts."""
+    if not isinstance(node, kind) or any(value and name not in parts for name, value in node.args.items()):
+        raise UnsupportedError(_NO_POINT)
+    return node
+
+
+def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | None, values: exp.Expr) -> None:
+    table = plan.table
+    names = (
+        [folded(_require(one, exp.Identifier, "this", "quoted").name) for one in listed]
+        if listed
+        else [folded(one.name) for one in table.table.columns]
+    )
+    held = {folded(one.name) for one in table.columns}
+    if not table.takes_inserts or not held.issuperset(names):
+        raise UnsupportedError("a column has a type that only DuckDB can hold")
+    for row in values.expressions:
+        given = dict(zip(names, row.expressions, strict=False))
+        if not len(given) == len(names) == len(row.expressions):
+            raise UnsupportedError(_NO_POINT)
+        plan.rows.append(
+            [_value(plan, compiler, at, given.get(folded(one.name))) for at, one in enumerate(table.columns)]
+        )
+
+
+def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) -> Evaluate:
+    """The new value of a column; for None, its default."""
+    kind = plan.table.layout.fields[at][1]
+    is_word = isinstance(node, exp.Var) or (
+        isinstance(node, exp.Column) and not node.table and not node.this.quoted
+    )
+    if node is not None and not (is_word and node.name.upper() == "DEFAULT"):
+        return compiler.value(node, kind)
+    if (default := plan.table.defaults.get(plan.table.columns[at].name)) is None:
+        return NULL.evaluate
+    constants = Compiler({})
+    value = constants.value(parsed(default), kind)
+    plan.is_zoned |= constants.is_zoned
+    return value
+
+
+def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> None:
+    if node is None:
+        return
+    _require(node, exp.OnConflict, "action", "conflict_keys", "expressions", "where")
+    named = {compiler.column(one.find(exp.Identifier))[0] for one in node.args.get("conflict_keys") or ()}
+    key = set(range(len(plan.table.layout.key)))
+    if not key or (named and named != key):
+        raise UnsupportedError("the conflict target is not the primary key")
+    plan.resolves_conflicts = True
+    plan.filters = [compiler.condition(one) for one in _conditions(node)]
+    _assignments(plan, compiler, node)
+
+
+def _conditions(node: exp.Expr) -> list[exp.Expr]:
+    where = node.args.get("where")
+    return conjuncts(where and where.this)
+
+
+def _where(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+    width, key = len(plan.table.layout.key), dict[int, Evaluate]()
+    for condition in _conditions(root):
+        sides = sorted(condition.iter_expressions(), key=lambda side: not isinstance(side, exp.Column))
+        is_equality = isinstance(condition, exp.EQ) and isinstance(sides[0], exp.Column)
+        if is_equality and not sides[1].find(exp.Column, exp.Predicate):
+            at, kind = compiler.column(sides[0])
+            if at < width and at not in key:
+                key[at] = compiler.operand(sides[1], kind)
+                continue
+        is_set = isinstance(condition, exp.In | exp.Between) and isinstance(condition.this, exp.Column)
+        if is_set and plan.verb == "SELECT" and plan.key_set is None:
+            at, kind = compiler.column(condition.this)
+            if at < width and at not in key:
+                key[at], plan.key_set = NULL.evaluate, (at, _key_values(compiler, condition, kind))
+                continue
+        plan.filters.append(compiler.condition(condition))
+    if not key or len(key) < width:
+        raise UnsupportedError(_NO_POINT)
+    plan.rows = [[key[at] for at in range(width)]]
+
+
+def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
+    """The values that IN or BETWEEN allow for a column of the primary key, each once."""
+    _require(condition, type(condition), "this", "expressions", "low", "high")
+    nodes = condition.expressions or [condition.args.get("low"), condition.args.get("high")]
+    if not all(node and not node.find(exp.Column, exp.Predicate) for node in nodes):
+        raise UnsupportedError(_NO_POINT)
+    operands = [compiler.operand(node, kind) for node in nodes]
+    if isinstance(condition, exp.In) and len(operands) <= MOST_READ_KEYS:
+        return lambda arguments: list(dict.fromkeys([value(arguments, ()) for value in operands]))
+    if isinstance(condition, exp.In) or kind.removeprefix("U") not in SIGNED:
+        raise UnsupportedError(_NO_POINT)
+
+    def between(arguments: Arguments) -> range:
+        low, high = (value(arguments, ()) for value in operands)
+        if low is None or high is None or high - low >= MOST_READ_KEYS:
+            raise UnsupportedError(_NO_POINT)
+        return range(low, high + 1)
+
+    return between
+
+
+def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: Describe) -> None:
+    if any(item.alias.isdigit() for item in root.expressions):  # It may stand for a literal.
+        raise UnsupportedError("an alias is a string")
+    plan.row_set.aggregates = [aggregate_of(compiler, item.unalias()) for item in root.expressions]
+    listed = ", ".join(map(compiler.written, root.expressions))
+    plan.columns = describe(f"SELECT {listed} {compiler.written(root.args['from_'])}")
+    plan.is_zoned |= any("TIME ZONE" in column.type for column in plan.columns)
+
+
+def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+    """DISTINCT, ORDER BY and LIMIT, over plain columns."""
+    row_set, order, distinct = plan.row_set, root.args.get("order"), root.args.get("distinct")
+    if (limit := root.args.get("limit")) is not None:
+        count = compiler.written(_require(limit, exp.Limit, "expression").expression)
+        if not count.isdigit() or not int(count):
+            raise UnsupportedError(_NO_POINT)
+        row_set.limit = int(count)
+    if (order or distinct) and (row_set.aggregates or any(item.alias for item in root.expressions)):
+        raise UnsupportedError("only DuckDB can sort by aliases or aggregates")
+    for one in _require(order, exp.Order, "expressions").expressions if order else ():
+        _require(one, exp.Ordered, "this", "desc", "nulls_first")
+        row_set.order.append((comparable(compiler, one.this), bool(one.args.get("desc"))))
+    if distinct is not None:
+        _require(distinct, exp.Distinct)
+        selected = {comparable(compiler, item) for item in root.expressions}
+        if not selected.issuperset(at for at, _ in row_set.order):
+            raise UnsupportedError("it sorts by a column that DISTINCT has removed")
+        row_set.is_distinct = True
+
+
+def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
+    for assignment in node.expressions:
+        at, _ = compiler.column(_require(assignment, exp.EQ, "this", "expression").this)
+        if at < len(plan.table.layout.key):
+            raise UnsupportedError("it changes the primary key")
+        plan.assigned[at] = _value(plan, compiler, at, assignment.expression)
+
+
+def _output(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+    listed = root if isinstance(root, exp.Select) else root.args.get("returning")
+    for item in listed.expressions if listed else ():
+        is_star = isinstance(item, exp.Star) and not any(item.args.values())
+        for one in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
+            at, kind = compiler.column(one.unalias())
+            if one.alias.isdigit():  # It may stand for a literal.
+                raise UnsupportedError("an alias is a string")
+            plan.output.append(at)
+            plan.columns.append(Column(one.alias or plan.table.columns[at].name, plan.table.columns[at].type))
+            plan.is_zoned |= kind == "TIMESTAMPTZ"

@@ -1,0 +1,496 @@
+"""Runs point statements on the transaction's write sets, the memtables and the row caches.
+
+Promises: a statement has the effect and the result that it would have in DuckDB. If it is left to DuckDB, it has
+changed nothing, and holds no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+from ....catalog.model import Catalog
+from ....errors import Error, ProgrammingError
+from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
+from ....gateway.connections.table_locks import Uses
+from ....gateway.own_settings import FAST_PATH
+from ....gateway.results.query_start import Always
+from ....gateway.results.result import Result
+from ....monitoring.recorder import recording
+from ....parser.fingerprint import lately, literal_value
+from ....parser.isolation import Isolation
+from ....parser.statement import Statement
+from ....planner.tier import Tier
+from ....storage.returning import Texts
+from ....storage.row_writes import Key
+from ....storage.settings import without_time
+from ....transactions.memtable import FLUSH_BYTES
+from ....transactions.row_cache import page_of
+from ....transactions.transaction import State, Transaction
+from ....transactions.write_set import INEXACT, UNKNOWN
+from ....types import Parameters, Row
+from ... import derived_tables
+from ...context import Context
+from ...queries.memory import limit_bytes
+from ...used_tables import reach_of
+from ..drawn_values import keys_drawn
+from ..pinned_keys import MOST_KEYS
+from ..returning import wants_exact
+from ..round_robin import MOST_ROWS, Turns
+from ..shapes import LONGEST_TEXT, WriteShapes
+from ..write_target import WriteTarget
+from .compiler import PointPlan
+from .expressions import Arguments
+from .plans import PointPlans
+from .value_lists import as_single_rows
+from .values import UnsupportedError
+
+_CACHE_SHARE = 8
+_CACHE_BYTES_MAX = 1 << 30
+"""All row caches together take an eighth of `memory_limit`, and at most so much."""
+_MISSES_PER_SHARD = 2
+"""A list of rows that needs more lookups in DuckDB is faster there."""
+_KEY_SET = re.compile(r"(?i)\b(?:between|in)\b")
+_MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
+
+_Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
+"""A shard, a key, the old row, the new one, and the positions that an update sets."""
+
+
+def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a statement; None if it is left to DuckDB. Raises errors.Error."""
+    if (found := lately(sql)) is None:
+        return None
+    catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
+    if catalog.pending is not None or isinstance(parameters, Mapping):
+        return None
+    given = parameters or ()
+    if (listed := as_single_rows(shape, literals, given)) is not None:
+        shape, bindings = listed
+        plans.accept(shape)
+        plan = plans.find(shape, ())
+    else:
+        plan = plans.find(shape, literals)
+        if plan is None or len(given) != plan.parameter_count:
+            return None
+        if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
+            return None
+        bindings = [[*given, *map(literal_value, literals)]]
+    if plan is None or _obstacle(context, plan, sql):
+        return None
+    execution = _Execution(context, catalog, plan)
+    try:
+        if plan.verb == "SELECT":
+            return execution.select(bindings[0])
+        if listed is None:
+            return execution.write(bindings, sql, parameters)
+        with recording(context.execution):  # For the trace of its commit.
+            return execution.write(bindings, sql, parameters)
+    except UnsupportedError:
+        return None
+
+
+def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
+    """The plan of a text for `try_point`, and the values of its literals, if it has one. Raises errors.Error."""
+    found = lately(sql)
+    plan = found and context.gateway.shared(PointPlans).find(*found)
+    if (
+        not found
+        or not plan
+        or plan.checks_keys
+        or len(plan.rows) > MOST_KEYS
+        or any(found[1][at] != text for at, text in plan.fixed.items())
+    ):
+        return None
+    return plan, [*map(literal_value, found[1])]
+
+
+def try_point(
+    context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
+) -> Result | None:
+    """Run a statement if that needs no wait and no commit; else None. A query gives values, never Arrow."""
+    execution = _Execution(context, catalog, plan, waits=False)
+    try:
+        if _obstacle(context, plan, sql):
+            return None
+        return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
+    except (UnsupportedError, Error):  # Whoever may wait meets the error again, and handles it.
+        return None
+
+
+def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
+    """DuckDB has run this statement, so the next of its shape may take the fast path."""
+    if not context.has_own_macros and (found := lately(sql)) is not None:
+        context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
+
+
+def accept_query(context: Context, sql: str) -> None:
+    """As `accept`, for a query that was planned. Most are no candidates, and would only displace those."""
+    if len(sql) <= LONGEST_TEXT and _KEY_SET.search(sql) and not _MORE_THAN_ROWS.search(sql):
+        accept(context, sql)
+
+
+def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
+    """Run a known INSERT with its serial keys written out, which may make it a point statement; None for any other."""
+    found, transactions = lately(statement.written), context.connections.transactions
+    if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
+        return None
+    transactions.check_usable()
+    if transactions.current.read_only if transactions.current else transactions.default_read_only:
+        return None
+    with keys_drawn(context, statement) as keyed:
+        context.gateway.sequences.settle()
+        return None if keyed is statement else run(Statement(keyed.text))
+
+
+def path_of(context: Context, sql: str) -> str:
+    """For EXPLAIN: what runs a statement when it is repeated, and why. Raises errors.Error."""
+    found = lately(sql.strip())
+    plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
+    if isinstance(plan, str):
+        return f"DuckDB ({plan})"
+    if obstacle := _obstacle(context, plan, sql):
+        return f"DuckDB ({obstacle})"
+    return "row cache" if plan.verb == "SELECT" else "write set"
+
+
+def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
+    """Why the session cannot use a plan now; empty if it can."""
+    if context.own_settings.get(FAST_PATH) == "off":
+        return f"{FAST_PATH} is off"
+    settings = context.connections.deviating(context.gateway.settings_version)
+    if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
+        return "the session has macros or settings that may change its meaning"
+    if plan.columns and (context.kept or _needs_arrow(context, plan, sql)):
+        return "the session wants the result in a form that only DuckDB gives"
+    catalog = context.gateway.catalog
+    may_be_derived = (catalog.subscriptions or catalog.options) and plan.verb != "SELECT"
+    if may_be_derived and derived_tables.is_guarded(context, plan.table.table):
+        return "the table is a mirror or a materialized view"
+    transactions = context.connections.transactions
+    watches = transactions.shared.watches
+    if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):
+        return "resharding is copying the table, and could not catch up"
+    if (transaction := transactions.current) is None:
+        return ""
+    if transaction.state is not State.ACTIVE or transaction.failure is not None or transactions.is_remote:
+        return "the transaction has failed"
+    if transaction.isolation is Isolation.REPEATABLE_READ or transactions.snapshots.is_held:
+        return "the transaction reads a snapshot"
+    if transaction.writers and (plan.assigned or plan.verb == "DELETE"):
+        return "the transaction has already written in DuckDB"
+    if transaction.isolation is Isolation.SERIALIZABLE and plan.verb == "SELECT":
+        return "a SERIALIZABLE query locks its shard"
+    return ""
+
+
+def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
+    if plan.verb != "SELECT":
+        return wants_exact(context.wants_returned, sql, plan.table.table) is not None
+    wants = context.wants_arrow
+    return isinstance(wants, Always | Texts) and bool(wants(plan.columns))
+
+
+class _Unread(list[Row]):
+    """Rows as a `RowSource`: a client that asks for Arrow then has DuckDB run the query."""
+
+    def fetchall(self) -> list[Row]:
+        return self.fetchmany(len(self))
+
+    def fetchmany(self, size: int) -> list[Row]:
+        rows = self[:size]
+        del self[:size]
+        return rows
+
+
+class _Execution:
+    """One statement. Its methods raise UnsupportedError to leave it to DuckDB, and errors.Error.
+
+    waits: False if they raise UnsupportedError in place of any wait, for a lock or for DuckDB.
+    """
+
+    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions", "_waits")
+
+    def __init__(self, context: Context, catalog: Catalog, plan: PointPlan, *, waits: bool = True) -> None:
+        self._waits = waits
+        self._context = context
+        self._transactions = context.connections.transactions
+        self._catalog = catalog
+        self._plan = plan
+        self._misses = 0
+        self._is_list = False
+
+    def select(self, arguments: list[Any]) -> Result:
+        plan, transaction = self._plan, self._transactions.current
+        arguments.append(time.time())
+        key = tuple([value(arguments, ()) for value in plan.rows[0]])
+        if plan.key_set is None:
+            numbers: Sequence[int] = (plan.table.place(key)[0],)
+        else:
+            at, values = plan.key_set
+            keys = [(*key[:at], value, *key[at + 1 :]) for value in values(arguments)]
+            numbers = [plan.table.place(one)[0] for one in keys]
+        if transaction is not None:
+            if transaction.writers and not transaction.writers.keys().isdisjoint(numbers):
+                raise UnsupportedError
+            self._transactions.lock_tables(reads=True)
+        try:
+            if plan.key_set is None:
+                row = self._read_one(transaction, numbers[0], key)
+                is_match = not plan.filters or self._matches(arguments, row)
+                rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
+            else:
+                found = self._read_many(transaction, list(zip(numbers, keys, strict=True)))
+                if plan.filters:
+                    found = [row for row in found or [None] if self._matches(arguments, row)]
+                rows = plan.row_set.result([row for row in found if row], plan.output)
+                numbers = sorted(set(numbers))
+        except ProgrammingError:
+            raise UnsupportedError from None
+        if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that keeps DDL away.
+            raise UnsupportedError
+        execution = self._context.execution
+        execution.tier, execution.shards = Tier.SPLIT if numbers[1:] else Tier.ROUTE, tuple(numbers)
+        execution.was_known = execution.is_point = True
+        if self._waits and not plan.has_plain_output:
+            return Result(plan.columns, "SELECT", source=_Unread(rows))
+        return Result(plan.columns, "SELECT", rows=rows, kept_rows=len(rows))
+
+    def _read_one(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
+        if not (gate := self._transactions.shared.gate).quiet:
+            self._before_waiting()
+            with gate.snapshot(()):  # The session may have seen that commit on another shard.
+                pass
+        return self._lookup(transaction, number, key)
+
+    def _read_many(
+        self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
+    ) -> list[Row | None]:
+        """The rows of keys on their shards, from one consistent snapshot."""
+        if not places or any(None in key for _, key in places):
+            raise UnsupportedError
+        rows = self._cached_rows(transaction, places)
+        if self._context.own_settings.get(FAST_PATH) == "verify":
+            for number, key in places:
+                self._lookup(transaction, number, key)
+        if missed := [place for place, row in zip(places, rows, strict=True) if row is UNKNOWN]:
+            self._before_waiting()
+            self._fill(missed)
+            rows = self._cached_rows(transaction, places)
+        if any(row is UNKNOWN or row is INEXACT for row in rows):
+            raise UnsupportedError
+        return rows
+
+    def _cached_rows(
+        self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
+    ) -> list[Row | None]:
+        """What memory has of these rows while no commit becomes visible; UNKNOWN for the others."""
+        layout, shared = self._plan.table.layout, self._transactions.shared
+        own, gate = transaction.write_sets if transaction else {}, shared.gate
+
+        def read(number: int, key: Key) -> Row | None:
+            row = own[number].get(layout, key) if number in own else UNKNOWN
+            return shared.stores[number].memtable.get(layout, key) if row is UNKNOWN else row
+
+        commits = gate.commits
+        if gate.quiet:
+            rows = [read(*place) for place in places]
+            if gate.commits == commits:
+                return rows
+        self._before_waiting()
+        with gate.snapshot(()):
+            return [read(*place) for place in places]
+
+    def _fill(self, missed: Sequence[tuple[int, Key]]) -> None:
+        """Read the pages of these keys, unless that would take longer than DuckDB's query, or be in vain."""
+        pages = {(number, page_of(key)): (number, key) for number, key in missed}
+        caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
+        are_settled = [cache.note_miss(self._plan.table.layout) for cache in caches.values()]
+        if not all(are_settled) or len(pages) > _MISSES_PER_SHARD * len(caches):
+            raise UnsupportedError
+        for number, key in pages.values():
+            self._limit_cache(number)
+            caches[number].load(self._plan.table.layout, key, expects_neighbors=len(missed) > len(pages))
+
+    def _limit_cache(self, number: int) -> None:
+        most_bytes, stores = _CACHE_SHARE * _CACHE_BYTES_MAX, self._transactions.shared.stores
+        memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
+        stores[number].memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
+
+    def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
+        plan, transactions = self._plan, self._transactions
+        is_own = transactions.current is None
+        with transactions.changing(sql) as transaction:
+            try:
+                transaction.check_may_write(plan.verb)
+                transactions.lock_tables(self._uses)
+                writes, rows = self._writes(transaction, bindings, sql, parameters)
+            except UnsupportedError:
+                transaction.is_counted &= not is_own
+                raise
+            self._put(transaction, writes)
+            if writes and not transaction.implicit:
+                transactions.write_sets.spill_if_large(writes[-1][0])
+        return self._result(rows)
+
+    def try_write(self, arguments: list[Any], uses: Uses) -> Result:
+        """As `write`, in the open transaction."""
+        transaction = self._transactions.explicit
+        if transaction is None or transaction.writers or transaction.read_only:
+            raise UnsupportedError
+        for earlier in transaction.write_sets.values():
+            if earlier.size_bytes >= FLUSH_BYTES // 2:  # It is about to be spilled.
+                raise UnsupportedError
+        if not self._transactions.try_lock_tables(
+            uses, lambda: self._context.gateway.catalog is self._catalog
+        ):
+            raise UnsupportedError
+        writes, rows = self._writes(transaction, [arguments], "", None)
+        self._put(transaction, writes)
+        return self._result(rows)
+
+    def _uses(self) -> Uses:
+        return reach_of(self._context.gateway, self._plan.table.table.key).uses
+
+    def _before_waiting(self) -> None:
+        if not self._waits:
+            raise UnsupportedError
+
+    def _put(self, transaction: Transaction, writes: list[_Write]) -> None:
+        table = self._plan.table
+        for number, key, old, new, changed in writes:
+            transaction.write_set(number).put(table.layout, key, old, new, changed)
+            if table.capture is not None:
+                table.capture.put(transaction, number, old, new, changed)
+
+    def _result(self, rows: list[Row]) -> Result:
+        plan = self._plan
+        self._context.execution.was_known = self._context.execution.is_point = True
+        tag = f"{'INSERT 0' if plan.verb == 'INSERT' else plan.verb} {len(rows)}"
+        returned = [tuple([row[at] for at in plan.output]) for row in rows] if plan.output else ()
+        return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
+
+    def _writes(
+        self, transaction: Transaction, bindings: Sequence[list[Any]], sql: str, parameters: Parameters
+    ) -> tuple[list[_Write], list[Row]]:
+        """Lock and compute what the statement writes. Also gives the rows for RETURNING."""
+        plan, width, given = self._plan, len(self._plan.table.layout.key), []
+        if self._context.gateway.catalog.version != self._catalog.version:
+            raise UnsupportedError
+        now_s = time.time()
+        for arguments in bindings:
+            arguments.append(now_s)
+            given += [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
+        if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
+            raise UnsupportedError
+        self._is_list = len(given) > 1
+        if self._is_list and width and len({row[:width] for row in given}) < len(given):
+            raise UnsupportedError
+        for row in given if plan.verb == "INSERT" else ():
+            plan.table.check(row)
+        writes: list[_Write] = []
+        rows: list[Row] = []
+        for (number, _), row in zip(self._lock(given, sql, parameters), given, strict=True):
+            key = row[:width]
+            old = self._lookup(transaction, number, key) if key else None
+            if (change := self._change(bindings[0], old, row)) is not None:
+                writes.append((number, key, old, *change))
+                rows.append(change[0] or old or row)
+        return writes, rows
+
+    def _change(
+        self, arguments: Arguments, old: Row | None, given: Row
+    ) -> tuple[Row | None, Collection[int] | None] | None:
+        """The new row and the positions that were set, as `WriteSet.put` takes them; None if nothing changes."""
+        plan = self._plan
+        if old is None and plan.verb == "INSERT" and not plan.resolves_conflicts:
+            return given, None
+        seen = (old or self._nulls()) + given
+        is_match = not plan.filters or self._matches(arguments, seen)
+        values = {at: value(arguments, seen) for at, value in plan.assigned.items()}
+        if old is None:
+            return (given, None) if plan.verb == "INSERT" else None
+        if plan.verb == "INSERT" and not plan.resolves_conflicts:
+            raise UnsupportedError
+        if not is_match or not values:
+            return (None, None) if is_match and plan.verb == "DELETE" else None
+        new = tuple(map(values.get, range(len(old)), old))
+        plan.table.check(new)
+        return new, values
+
+    def _matches(self, arguments: Arguments, row: Row | None) -> bool:
+        """Evaluates every filter, also without a row, since DuckDB would raise the error of a constant."""
+        results = [condition(arguments, row or self._nulls()) for condition in self._plan.filters]
+        return all(results)
+
+    def _nulls(self) -> Row:
+        return (None,) * len(self._plan.table.columns)
+
+    def _lock(self, rows: Sequence[Row], sql: str, parameters: Parameters) -> list[PinnedKey]:
+        """Lock rows or primary keys; the place of each."""
+        context, table = self._context, self._plan.table
+        if table.shard_key:
+            places = [*map(table.place, rows)]
+        elif len(rows) <= MOST_ROWS:
+            places = [context.gateway.shared(Turns).next(table.table, len(rows))] * len(rows)
+        else:
+            raise UnsupportedError
+        keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
+        shards = context.execution.shards = tuple(dict(keys))
+        locked = keys if len(keys) <= MOST_KEYS else None
+        if self._plan.checks_keys:
+            target = WriteTarget(table.table, shards, locked)
+            shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
+            if (
+                shape is None
+                or shape.keys is None
+                or not shape.keys.admit(context, target, parameters, literals)
+            ):
+                raise UnsupportedError
+        elif self._waits:
+            self._transactions.lock([LockedRows(table.table, shards, locked)])
+        else:
+            self._try_lock(keys)
+        for number in shards:
+            if (memtable := self._transactions.shared.stores[number].memtable).is_full:
+                self._before_waiting()
+                memtable.flush()
+        return places
+
+    def _try_lock(self, keys: Sequence[PinnedKey]) -> None:
+        """For a transaction that has neither a writer nor a snapshot to renew."""
+        shared, transaction = self._transactions.shared, self._transactions.open()
+        for number, key in keys:
+            if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):
+                raise UnsupportedError
+        if self._context.gateway.catalog is not self._catalog:
+            raise UnsupportedError
+
+    def _lookup(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
+        """The row of a primary key as the transaction sees it."""
+        if None in key:
+            raise UnsupportedError
+        layout, stores = self._plan.table.layout, self._transactions.shared.stores
+        own = transaction and transaction.write_sets.get(number)
+        if own and (row := own.get(layout, key)) is not UNKNOWN:
+            if row is INEXACT:
+                raise UnsupportedError
+            return row
+        memtable, writer = stores[number].memtable, transaction and transaction.writers.get(number)
+        cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
+        row = (cache if writer else memtable).get(layout, key)
+        if row is UNKNOWN:
+            self._before_waiting()
+            self._misses += 1
+            if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
+                raise UnsupportedError
+            self._limit_cache(number)
+            row = cache.load(layout, key, expects_neighbors=self._is_list)
+        elif self._context.own_settings.get(FAST_PATH) == "verify":
+            self._before_waiting()
+            cache.verify(layout, key)
+        if row is INEXACT:
+            raise UnsupportedError
+        return row

@@ -1,0 +1,336 @@
+"""Compiles a short list of SQL expressions to Python functions.
+
+Promises: a function gives DuckDB's result, or raises UnsupportedError, as it does for an overflow. It evaluates all
+operands, so that it does not miss an error which DuckDB finds by folding constants.
+"""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from decimal import Decimal
+from functools import partial
+from typing import Any
+
+from sqlglot import exp
+
+from ....lazy import dataclass
+from ....parser.fingerprint import literal_value
+from ....parser.names import folded
+from ....planner.parsing import DIALECT
+from ....types import Row
+from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, decimal_size, type_name
+
+Arguments = Sequence[Any]
+"""The parameters of a statement, the values of its literals, and last its time."""
+Evaluate = Callable[[Arguments, Row], Any]
+
+FUNCTIONS = frozenset(
+    {
+        "+",
+        "-",
+        "*",
+        "now",
+        "get_current_timestamp",
+        "length",
+        "unnest",
+        "count",
+        "count_star",
+        "sum",
+        "min",
+        "max",
+    }
+)
+"""What a user's macro could replace."""
+
+_COMPARISONS = {
+    exp.EQ: operator.eq,
+    exp.NEQ: operator.ne,
+    exp.LT: operator.lt,
+    exp.LTE: operator.le,
+    exp.GT: operator.gt,
+    exp.GTE: operator.ge,
+}
+_ARITHMETIC = {exp.Add: operator.add, exp.Sub: operator.sub, exp.Mul: operator.mul}
+_DECIMAL_ARITHMETIC = {exp.Add: EXACT.add, exp.Sub: EXACT.subtract}
+_NARROW_WIDTH, _SMALL_SCALE = 18, 12
+"""Decimals within these bounds have a common type of at most 38 digits, also after additions have widened them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Term:
+    """type: None for a literal or a parameter, which takes the type of its context. slot: of such an argument."""
+
+    evaluate: Evaluate
+    type: str | None = None
+    slot: int | None = None
+
+
+NULL = Term(lambda _arguments, _row: None)
+
+
+class Compiler:
+    """For the expressions of one statement or table.
+
+    columns: the position in the row and the type, by folded qualifier and name. slots: the position among the arguments
+    of each literal, by the text that stands for it; None where literals are constants. written: their real texts.
+    """
+
+    def __init__(
+        self,
+        columns: Mapping[tuple[str, str], tuple[int, str]],
+        slots: Mapping[str, int] | None = None,
+        written: Mapping[str, str] | None = None,
+    ) -> None:
+        self.columns = columns
+        self.is_zoned = False
+        """Whether a result is right only in the time zone UTC."""
+        self.used: set[int] = set()
+        """The slots that may have any value."""
+        self._slots = slots
+        self._written = written or {}
+
+    def value(self, node: exp.Expr, kind: str) -> Evaluate:
+        """An expression, cast to a type. Raises UnsupportedError."""
+        return self._cast(self._term(node), kind).evaluate
+
+    def condition(self, node: exp.Expr) -> Evaluate:
+        """A Boolean expression. Raises UnsupportedError."""
+        return self._boolean(node).evaluate
+
+    def operand(self, node: exp.Expr, kind: str) -> Evaluate:
+        """An expression that is compared with a column of this type. Raises UnsupportedError."""
+        term = self._term(node)
+        _common_type([term, Term(NULL.evaluate, kind)])
+        return self._cast(term, kind).evaluate
+
+    def column(self, node: exp.Expr) -> tuple[int, str]:
+        """The position and type of a column. Raises UnsupportedError."""
+        is_name = isinstance(node, exp.Identifier | exp.Column) and not node.text("db") and not node.is_star
+        found = self.columns.get((folded(node.text("table")), folded(node.name))) if is_name else None
+        if found is None:
+            raise self._unsupported(node)
+        return found
+
+    def written(self, node: exp.Expr) -> str:
+        """The SQL of an expression with its real literals."""
+        sql = node.sql(dialect=DIALECT)
+        for marker, literal in reversed(list(self._written.items())):
+            sql = sql.replace(marker, literal)
+        return sql
+
+    def _unsupported(self, node: exp.Expr) -> UnsupportedError:
+        return UnsupportedError(f"only DuckDB can evaluate {self.written(node)}")
+
+    def _term(self, node: exp.Expr) -> Term:
+        compile_node = _NODES.get(type(node))
+        extra = {name for name, value in node.args.items() if value} - _PLAIN_PARTS
+        if compile_node is None or extra:
+            raise self._unsupported(node)
+        return compile_node(self, node)
+
+    def _column(self, node: exp.Expr) -> Term:
+        at, kind = self.column(node)
+        return Term(lambda _, row: row[at], kind)
+
+    def _literal(self, node: exp.Expr) -> Term:
+        if self._slots is None:
+            return _constant(node.name if node.is_string else literal_value(node.name))
+        if node.name not in self._slots:
+            raise self._unsupported(node)
+        self.used.add(at := self._slots[node.name])
+        return _argument(at)
+
+    def _parameter(self, node: exp.Expr) -> Term:
+        if not node.name.isdigit():
+            raise UnsupportedError("it has named parameters")
+        return _argument(int(node.name) - 1)
+
+    def _now(self, node: exp.Expr) -> Term:
+        if str(node.this or "now").lower() != "now" or node.expressions:
+            raise self._unsupported(node)
+        return Term(lambda arguments, _: datetime.fromtimestamp(arguments[-1], UTC), "TIMESTAMPTZ")
+
+    def _cast(self, term: Term, kind: str) -> Term:
+        if term.type == kind:
+            return term
+        if (term.type, kind) == ("TIMESTAMPTZ", "TIMESTAMP"):
+            self.is_zoned = True
+            return _unary(lambda value: value.replace(tzinfo=None), term, kind)
+        if (cast := cast_to(kind)) is None or term.type == "JSON":
+            raise UnsupportedError(f"only DuckDB can cast to {kind}")
+        return _unary(cast, term, kind)
+
+    def _unified(self, *nodes: exp.Expr) -> list[Term]:
+        for node in nodes:
+            if isinstance(
+                node, exp.Predicate | exp.Not
+            ):  # sqlglot and DuckDB group `a = b IS NULL` differently.
+                raise self._unsupported(node)
+        terms = [self._term(node) for node in nodes]
+        return [self._operand(term, _common_type(terms)) for term in terms]
+
+    def _operand(self, term: Term, kind: str) -> Term:
+        if term.type is None and kind.startswith("DECIMAL"):
+            term = _unary(partial(_within_scale, decimal_size(kind)[1]), term, None)
+        return self._cast(term, kind)
+
+    def _boolean(self, node: exp.Expr) -> Term:
+        if (term := self._term(node)).type != "BOOLEAN":
+            raise self._unsupported(node)
+        return term
+
+    def _comparison(self, node: Any) -> Term:
+        return _binary(_COMPARISONS[type(node)], self._unified(node.left, node.right), "BOOLEAN")
+
+    def _between(self, node: exp.Expr) -> Term:
+        value, low, high = self._unified(node.this, node.args["low"], node.args["high"])
+        return _connected(
+            [_binary(operator.le, pair, "BOOLEAN") for pair in ((low, value), (value, high))], False
+        )
+
+    def _in(self, node: exp.Expr) -> Term:
+        value, *listed = self._unified(node.this, *node.expressions)
+        return _connected([_binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
+
+    def _is_null(self, node: exp.Expr) -> Term:
+        if not isinstance(node.expression, exp.Null):
+            raise self._unsupported(node)
+        value = self._unified(node.this)[0].evaluate
+        return Term(lambda arguments, row: value(arguments, row) is None, "BOOLEAN")
+
+    def _coalesce(self, node: exp.Expr) -> Term:
+        terms = self._unified(node.this, *node.expressions)
+
+        def first(arguments: Arguments, row: Row) -> Any:
+            values = [term.evaluate(arguments, row) for term in terms]
+            return next((value for value in values if value is not None), None)
+
+        return Term(first, terms[0].type)
+
+    def _length(self, node: exp.Expr) -> Term:
+        if (term := self._term(node.this)).type != "VARCHAR":
+            raise self._unsupported(node)
+        return _unary(len, term, "BIGINT")
+
+    def _negated(self, node: exp.Expr) -> Term:
+        if not (isinstance(node.this, exp.Literal) and node.this.is_number):
+            raise self._unsupported(node)
+        return _unary(negated, self._term(node.this), None)
+
+    def _arithmetic(self, node: exp.Expr) -> Term:
+        terms = [self._term(node.this), self._term(node.expression)]
+        kind = _common_type(terms)
+        is_decimal, cast = kind.startswith("DECIMAL"), cast_to(kind)
+        functions: Mapping[Any, Callable[[Any, Any], Any]] = (
+            _DECIMAL_ARITHMETIC if is_decimal else _ARITHMETIC
+        )
+        function = functions.get(type(node))
+        if function is None or cast is None or not (is_decimal or kind in (*SIGNED, "DOUBLE")):
+            raise self._unsupported(node)
+        terms = [self._operand(term if term.type else _unary(_number, term, None), kind) for term in terms]
+        return _binary(lambda left, right: cast(function(left, right)), terms, kind)
+
+
+def negated(value: Any) -> Any:
+    """A numeric literal with a minus before it."""
+    return EXACT.minus(value) if isinstance(value, Decimal) else -value
+
+
+def _number(value: Any) -> Any:
+    if type(value) is str:  # DuckDB may take it for a date.
+        raise UnsupportedError("an operand is a string")
+    return value
+
+
+def _within_scale(scale: int, value: Any) -> Any:
+    if type(value) is Decimal and value.is_finite() and -int(value.as_tuple().exponent) > scale:
+        raise UnsupportedError("an operand raises the scale, at which another may overflow")
+    return value
+
+
+def _common_type(terms: Sequence[Term]) -> str:
+    """A type in which operands have the result that DuckDB gets, if they fit it."""
+    kinds = {term.type for term in terms if term.type}
+    others = kinds.difference(SIGNED)
+    if kinds and not others:
+        return max(kinds, key=SIGNED.index)
+    if others and all(kind.startswith("DECIMAL") for kind in others):
+        # DuckDB takes the largest scale, and may not add to the largest width.
+        widths, scales = zip(*map(decimal_size, others), strict=True)
+        if len(set(scales)) > 1:
+            may_round = max(widths) > _NARROW_WIDTH or max(scales) > _SMALL_SCALE
+        else:  # A literal's type depends on how it is written: that of 0.5 has an integer digit.
+            may_round = scales[0] > _NARROW_WIDTH and any(term.type is None for term in terms)
+        if may_round:
+            raise UnsupportedError(
+                "DuckDB may round an operand to leave room for the integer digits of another"
+            )
+        return f"DECIMAL({max(widths)},{max(scales)})"
+    if len(kinds) != 1 or "JSON" in kinds:
+        raise UnsupportedError("the types of two operands differ, or are unknown")
+    return kinds.pop()
+
+
+def _argument(at: int) -> Term:
+    return Term(lambda arguments, _: arguments[at], None, at)
+
+
+def _constant(value: Any, kind: str | None = None) -> Term:
+    return Term(lambda _arguments, _row: value, kind)
+
+
+def _unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
+    if (at := term.slot) is not None:
+        return Term(lambda arguments, _: None if arguments[at] is None else function(arguments[at]), kind)
+    operand = term.evaluate
+    return Term(
+        lambda arguments, row: None if (one := operand(arguments, row)) is None else function(one), kind
+    )
+
+
+def _binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str) -> Term:
+    first, second = (term.evaluate for term in terms)
+
+    def evaluate(arguments: Arguments, row: Row) -> Any:
+        left, right = first(arguments, row), second(arguments, row)
+        return None if left is None or right is None else function(left, right)
+
+    return Term(evaluate, kind)
+
+
+def _connected(terms: Sequence[Term], decisive: bool) -> Term:
+    """OR if one true operand decides, AND if a false one does."""
+
+    def evaluate(arguments: Arguments, row: Row) -> bool | None:
+        values = [term.evaluate(arguments, row) for term in terms]
+        return decisive if decisive in values else None if None in values else not decisive
+
+    return Term(evaluate, "BOOLEAN")
+
+
+_PLAIN_PARTS = frozenset({"this", "expression", "expressions", "table", "is_string", "to", "low", "high"})
+_NODES: dict[type, Callable[[Compiler, Any], Term]] = {
+    exp.Column: Compiler._column,
+    exp.Literal: Compiler._literal,
+    exp.Placeholder: Compiler._parameter,
+    exp.Parameter: Compiler._parameter,
+    exp.CurrentTimestamp: Compiler._now,
+    exp.Anonymous: Compiler._now,
+    exp.Between: Compiler._between,
+    exp.In: Compiler._in,
+    exp.Is: Compiler._is_null,
+    exp.Coalesce: Compiler._coalesce,
+    exp.Length: Compiler._length,
+    exp.Neg: Compiler._negated,
+    exp.Null: lambda _self, _node: NULL,
+    exp.Boolean: lambda _, node: _constant(node.this, "BOOLEAN"),
+    exp.Paren: lambda self, node: self._term(node.this),
+    exp.Cast: lambda self, node: self._cast(self._term(node.this), type_name(self.written(node.to))),
+    exp.Not: lambda self, node: _unary(operator.not_, self._boolean(node.this), "BOOLEAN"),
+    exp.And: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], False),
+    exp.Or: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], True),
+    **dict.fromkeys(_COMPARISONS, Compiler._comparison),
+    **dict.fromkeys(_ARITHMETIC, Compiler._arithmetic),
+}

@@ -1,0 +1,44 @@
+"""Describes a query for one row by its key, for the deprecated `Session.lookup`. The engine does not use this."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ....catalog.model import Table
+from ....lazy import dataclass
+from ....parser.fingerprint import lately
+from ....types import Column
+from ...context import Context
+from .plans import PointPlans
+from .tables import PointTable
+from .values import UnsupportedError, cast_to, type_name
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Lookup:
+    """`SELECT columns FROM table WHERE key = $1`, for one version of the catalog."""
+
+    table: Table
+    key: Column
+    columns: tuple[Column, ...]
+    catalog_version: int
+    _point_table: PointTable
+
+    def shard(self, value: Any) -> int | None:
+        """Return the shard of the database that has the row with this key; None for a value that is no such key."""
+        cast = cast_to(type_name(self.key.type))
+        try:
+            return self._point_table.place((value,))[0] if cast and cast(value) == value else None
+        except UnsupportedError:
+            return None
+
+
+def find_lookup(context: Context, sql: str) -> Lookup | None:
+    """Return the lookup that a query is; None if it is anything else. Raises errors.Error."""
+    version, found = context.gateway.catalog.version, lately(sql)
+    plan = found and context.gateway.shared(PointPlans).compile(*found)
+    if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:
+        return None
+    if plan.filters or plan.key_set is not None or len(plan.table.layout.key) != 1:
+        return None
+    return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)

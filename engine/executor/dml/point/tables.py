@@ -1,0 +1,165 @@
+"""The tables whose constraints can be checked without DuckDB, and what a point statement needs to know of them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from sqlglot import exp
+
+from ....catalog.capture import capture_of
+from ....catalog.model import KeyKind, Table
+from ....errors import NoShardError
+from ....gateway.columns import described_columns
+from ....gateway.connections.locked_rows import PinnedKey
+from ....gateway.gateway import Gateway
+from ....gateway.participants.unique_checks import keys_on_shards
+from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_columns, text_of
+from ....gateway.shards.names import user_table
+from ....lazy import dataclass
+from ....parser.constraints import indexed_columns
+from ....parser.lexer import significant
+from ....parser.names import folded
+from ....parser.references import Sort, references
+from ....planner.parsing import parse
+from ....sharding import CANNOT_TELL
+from ....sharding.key_types import KeyType
+from ....sharding.keys import types_of
+from ....transactions.write_set import RowLayout
+from ....types import Column, Row, quote_identifier
+from ..targets import WriteTargets
+from .capture import PointCapture
+from .expressions import FUNCTIONS, Compiler, Evaluate
+from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
+
+_KEYWORDS = frozenset({"and", "or", "not", "in", "between", "cast", "coalesce", "conflict"})
+"""Those that stand before a parenthesis."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class PointTable:
+    """columns: those of the layout. shard_key: positions in it, with their types. required: those that are NOT NULL.
+
+    defaults: their SQL by column. takes_inserts: whether all other columns of a new row may be left NULL.
+    """
+
+    table: Table
+    layout: RowLayout
+    columns: tuple[Column, ...]
+    shard_key: tuple[tuple[int, KeyType], ...]
+    required: tuple[int, ...]
+    checks: tuple[Evaluate, ...]
+    defaults: Mapping[str, str]
+    takes_inserts: bool
+    capture: PointCapture | None
+
+    def check(self, row: Row) -> None:
+        """Raise UnsupportedError unless the table takes a row."""
+        if None in map(row.__getitem__, self.required) or (
+            self.checks and any(check((), row) is False for check in self.checks)
+        ):
+            raise UnsupportedError("a row violates a constraint")
+
+    def place(self, row: Row) -> PinnedKey:
+        """The shard of a row or primary key, and what it is locked by. Raises UnsupportedError."""
+        values: list[Any] = []
+        locked: list[Any] = []
+        for at, kind in self.shard_key:
+            value = row[at]
+            if type(value) is int:  # It has been cast to its column, so this is its canonical form.
+                values.append(value)
+                locked.append(value)
+                continue
+            value = None if value is None else kind.coerce(value)
+            if value is CANNOT_TELL:
+                raise UnsupportedError("only DuckDB can find the shard of a key")
+            values.append(value)
+            locked.append(None if value is None else kind.canonical(value))
+        try:
+            return self.table.placements[self.table.strategy.shard_of(values)], tuple(locked)
+        except NoShardError:
+            raise UnsupportedError("a key has no shard") from None
+
+
+def describe(gateway: Gateway, table: Table) -> PointTable:
+    """Raises UnsupportedError, or errors.Error."""
+    if table.is_reference:
+        raise UnsupportedError("it uses a reference table")
+    described = described_columns(gateway, table)
+    with gateway.asking(about_rows=False) as connection:
+        constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
+        nullable, text = nullable_columns(connection, table), text_of(connection, table) or ""
+    keys = keys_on_shards(gateway, table)
+    key = [folded(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
+    held = {folded(one.name): one for one in table.columns if cast_to(type_name(one.type))}
+    shard_key = [folded(name) for name in table.shard_key]
+    obstacles = {
+        "a generated column": described.generated,
+        "a collation": " COLLATE " in text,
+        "a UNIQUE constraint on its shards": any(one.kind is not KeyKind.PRIMARY for one in keys),
+        "a legacy foreign key": any(one.kind == "FOREIGN KEY" for one in constraints)
+        or gateway.shared(WriteTargets).related(table),
+        "an index on an expression": any("" in indexed_columns(one.sql) for one in indexes),
+        "a type that only DuckDB can hold or compare": described.like
+        or not held
+        or any(name not in held or held[name].type in ("DOUBLE", "JSON") for name in (*key, *shard_key)),
+        "a primary key that does not determine the shard": key and not (shard_key and {*shard_key} <= {*key}),
+    }
+    for obstacle, is_there in obstacles.items():
+        if is_there:
+            raise UnsupportedError(f"the table has {obstacle}")
+    if any(map(gateway.has_macro, FUNCTIONS)):
+        raise UnsupportedError("a macro has the name of a built-in function")
+    names = [*key, *(name for name in held if name not in key)]
+    columns = tuple(held[name] for name in names)
+    fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
+    is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
+    defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
+    listed = ([folded(name) for name in one.columns] for one in table.global_keys)
+    global_keys = tuple(tuple(map(names.index, one)) for one in listed if held.keys() >= {*one})
+    capture = capture_of(gateway.catalog, table)
+    return PointTable(
+        table,
+        RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact, global_keys),
+        columns,
+        tuple(
+            zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
+        ),
+        tuple(at for at, one in enumerate(columns) if at < len(key) or one.name.lower() not in nullable),
+        tuple(_check(columns, one.text) for one in constraints if one.kind == "CHECK"),
+        defaults,
+        all(
+            one in columns or (one.name.lower() in nullable and one.name not in defaults)
+            for one in table.columns
+        ),
+        None if capture is None else PointCapture(table, columns, capture),
+    )
+
+
+def scope_of(
+    columns: tuple[Column, ...], *qualifiers: str, first: int = 0
+) -> dict[tuple[str, str], tuple[int, str]]:
+    """Columns as a `Compiler` takes them. first: the position of the first."""
+    return {
+        (folded(qualifier), folded(one.name)): (at, type_name(one.type))
+        for at, one in enumerate(columns, first)
+        for qualifier in qualifiers
+    }
+
+
+def parsed(sql: str) -> exp.Expr:
+    """A statement or an expression. Raises UnsupportedError."""
+    if (root := parse(sql)) is None:
+        raise UnsupportedError("only DuckDB can parse it")
+    for one in references(significant(sql)).names:  # sqlglot reads some other functions as these.
+        if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
+            raise UnsupportedError(f"only DuckDB can evaluate {name}()")
+    return root
+
+
+def _check(columns: tuple[Column, ...], text: str) -> Evaluate:
+    compiler, root = Compiler(scope_of(columns, "")), parsed(text.removeprefix("CHECK"))
+    condition = compiler.condition(root)
+    if compiler.is_zoned or root.find(exp.CurrentTimestamp, exp.Anonymous):
+        raise UnsupportedError("a CHECK constraint depends on the time or the time zone")
+    return condition

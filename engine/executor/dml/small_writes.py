@@ -1,0 +1,78 @@
+"""Writes of a known shape that DuckDB runs on one shard: they skip parsing and planning.
+
+Promises: such a write does what it would do in `changes.py`, by the same call of its participant.
+Leaves to others: which writes are known (`shapes.py`), and those that need no DuckDB (`point`).
+"""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+
+from ...gateway.participants.interface import combined
+from ...gateway.participants.lookup import participant_of
+from ...gateway.results.result import Result
+from ...parser.classify import begins_as_write
+from ...parser.insert import parse_insert
+from ...transactions.transaction import State
+from ...types import Parameters
+from .. import derived_tables
+from ..context import Context
+from ..used_tables import reach_of
+from .insert import check_listed
+from .returning import exactly, wants_exact
+from .shapes import KnownWrite, WriteShapes
+from .write_target import WriteTarget
+
+
+def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a write of a known shape; None if it is none. Raises errors.Error."""
+    known = _known(context, sql, parameters)
+    if known is None:
+        return None
+    result = _run(context, known, sql, parameters)
+    if result is not None and known.may_have_lost(result.rowcount):
+        check_listed(context.gateway, context.connections, sql, parameters)
+    return result
+
+
+def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
+    """What is known of a statement, if its text alone says what it does, whichever session sends it."""
+    transactions = context.connections.transactions
+    if not begins_as_write(sql) or context.has_own_macros or transactions.default_read_only:
+        return None
+    if transactions.current is not None and transactions.current.state is not State.ACTIVE:
+        return None
+    if context.connections.refuses_repeated_keys and "conflict" in sql.lower():
+        parts = parse_insert(sql)
+        if parts is None or parts.updates_several:
+            return None
+    known = context.gateway.shared(WriteShapes).find(sql, parameters)
+    return known if known is not None and known.shape.is_replayable else None
+
+
+def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+    shape, table, connections = known.shape, known.shape.table, context.connections
+    transactions = connections.transactions
+    exact = wants_exact(context.wants_returned, sql, table) if shape.returning else None
+    connections.wants_exact = exact
+    with transactions.changing(sql) as transaction:
+        transaction.check_may_write(shape.verb)
+        derived_tables.check_write(context, table, sql)
+        transactions.lock_tables(lambda: reach_of(context.gateway, table.key).uses)
+        target = WriteTarget(table, (known.shard,), known.keys)
+        participant = participant_of(context.gateway, connections, table)
+        if (
+            shape.catalog_version != context.gateway.catalog.version  # DDL has run while it waited.
+            or not participant.can_evaluate(sql)
+            or (shape.keys is not None and not shape.keys.admit(context, target, parameters, known.literals))
+        ):
+            transaction.is_counted = not transaction.implicit
+            return None
+        context.execution.was_known = True
+        context.execution.shards = () if table.is_distributed else target.shards
+        with participant.writing([target]) if shape.keys is None else nullcontext():
+            transactions.write_sets.spill(ends_run=shape.verb != "INSERT")
+            shards = [table.placements.index(known.shard)]
+            results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
+    result = combined(shape.tag, results)
+    return result if exact is None else exactly(result)

@@ -1,0 +1,115 @@
+"""Bulk loading by way of a table in the gateway's memory, for types that do not come through Arrow as they were.
+
+Tried with every type of DuckDB: unions lose a NULL member, lists of enums cannot be empty, structs in structs cannot
+be cut, and JSON, BIT and BIGNUM have no kernel to gather them. Rows of such types are written down once with their
+shard numbers, and each shard takes its own.
+It also loads what gives rows back: their order is known here.
+Promises: as `load.py`, but memory holds the rows (DuckDB spills them to disk if it must).
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import Hashable, Iterable, Iterator
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Table
+from ...gateway.connections import SessionConnections
+from ...gateway.participants.interface import Participant
+from ...monitoring.recorder import CHANGE, work
+from ...parser.parameters import parameters_in
+from ...sharding import SpreadStrategy
+from ...storage import duck
+from ...types import Column, Row, quote_identifier
+from .duplicate_keys import repeated_rows
+from .job import SHARD, Load, Loaded, no_shard
+from .returning_order import hash_of, in_order, without_mark
+
+if TYPE_CHECKING:
+    from ...gateway.participants.batches import LocalBatch
+
+_SAFE = re.compile(
+    r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID|DATE|TIME"
+    r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|INTERVAL|ENUM\(.*\)",
+    re.DOTALL,
+)
+
+
+def must_be_staged(table: Table) -> bool:
+    """Whether the table has a column whose values Arrow might change, or cannot move."""
+    return not arrow_moves(table.columns)
+
+
+def arrow_moves(columns: Iterable[Column]) -> bool:
+    """Whether Arrow leaves the values of all these as they are, and can pick some of their rows."""
+    return all(_SAFE.fullmatch(column.type) for column in columns)
+
+
+def load_staged(
+    connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
+) -> Loaded:
+    """Run the job, as `load` does. Raises errors.Error."""
+    reader = connections.gateway
+    stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
+    strategy = job.table.strategy
+    sql = _dealt_query(job, strategy) if isinstance(strategy, SpreadStrategy) else job.numbered_query()
+    try:
+        made = f"CREATE OR REPLACE TABLE {stage} AS {sql}"
+        # Once: what it reads may be a stream, which is empty the second time.
+        with connections.snapshots.one_moment():
+            count_given: int = duck.rows(reader, made, parameters_in(sql, job.parameters))[0][0]
+        _check_placed(reader, stage, job)
+        if batch is not None:
+            batch.note_staged(reader, stage, SHARD)
+            batch.lock(refreshes=True)
+        count = 0
+        returned: list[tuple[Hashable, Row]] = []
+        write = job.write
+        shards = job.in_lock_order(
+            shard for (shard,) in duck.rows(reader, f"SELECT DISTINCT {SHARD} FROM {stage}")
+        )
+        columns = participant.write(write, 0, None).columns if job.returning and not shards else ()
+        for shard in shards:
+            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_as_given(job)}"
+            with work(CHANGE, job.table.placements[shard]) as done:
+                result = participant.write(write, shard, rows)
+                done.rows = result.rowcount
+            count += result.rowcount
+            columns, found = result.columns, result.fetchall()
+            returned += without_mark(found) if job.told_by else [(shard, row) for row in found]
+        ordered = in_order(_marks(reader, stage, job), returned) if returned else []
+        lost = count_given - count if job.unique else 0
+        if lost and job.has_condition:
+            lost = repeated_rows(reader, stage, job.unique)
+        return Loaded(count, ordered, columns[:-1] if job.told_by else columns, lost)
+    finally:
+        duck.drop_table(reader, stage)
+
+
+def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]:
+    """What tells each row of the input, for `in_order`."""
+    mark = hash_of(job.told_by) if job.told_by else SHARD
+    return (found for (found,) in duck.rows(reader, f"SELECT {mark} FROM {stage}{_as_given(job)}"))
+
+
+def _as_given(job: Load) -> str:
+    """ORDER BY for the staged rows: other sessions may have DuckDB read large tables in another order meanwhile."""
+    is_told = job.returning and "rowid" not in (name.lower() for name in job.columns)
+    return " ORDER BY rowid ASC" if is_told else ""
+
+
+def _dealt_query(job: Load, strategy: SpreadStrategy) -> str:
+    """The query with its rows dealt to the shards in turn."""
+    number = f"(system.main.row_number() OVER () - 1 + {job.dealt}) % {strategy.shard_count}"
+    return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({job.query}\n)"
+
+
+def _check_placed(reader: duck.Connection, stage: str, job: Load) -> None:
+    """Raise NoShardError if a row has no shard."""
+    if not job.table.shard_key:
+        return
+    keys = ", ".join(quote_identifier(name) for name in job.table.shard_key)
+    lost = duck.rows(reader, f"SELECT {keys} FROM {stage} WHERE {SHARD} IS NULL LIMIT 1")
+    if lost:
+        raise no_shard(job.table, lost[0])

@@ -1,0 +1,166 @@
+"""What a change of data can write: tables, their shards and, if it names few, shard keys. That is what it locks.
+
+Promises: nothing is written that is not among the targets; when in doubt there is more. Two changes that could write
+the same row have a shard in common, and a key if both tell theirs. What foreign keys make DuckDB look at counts as
+written.
+Leaves to others: the locks (`transactions`), how the change runs (`dml.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping
+from dataclasses import replace
+
+from ...catalog.model import Table
+from ...errors import NotSupportedError
+from ...gateway.constraints.enforced_keys import KeptKeys
+from ...gateway.gateway import Gateway
+from ...parser.classify import StatementKind
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import parse_copy, parse_insert
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import Parameters
+from .dml import planned_change, truncated_tables
+from .insert import pinned_values
+from .keys.differences import rows_with
+from .keys.row_changes import change_of
+from .round_robin import DealtRows
+from .write_target import WriteTarget
+
+
+class WriteTargets:
+    """Finds the targets of changes; one for all sessions of a database. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._lock = threading.Lock()
+        self._relations: tuple[int, Mapping[tuple[str, str], frozenset[tuple[str, str]]]] = (-1, {})
+        self._kept = gateway.shared(KeptKeys)
+
+    def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
+        """What a statement can write, the table that it names first; empty for one that is about no table of ours.
+
+        The caller keeps definitions from changing. Raises errors.Error for a statement that could not run.
+        """
+        sql = statement.text
+        if statement.kind is StatementKind.TRUNCATE:
+            found = [_whole(table) for table in truncated_tables(self._gateway, sql)]
+        else:
+            target = self._target(sql, parameters, statement.kind)
+            found = [] if target is None else [target]
+        targets = [self._with_related(self._with_keys(target, statement)) for target in found]
+        return tuple(target for several in targets for target in several)
+
+    def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
+        """A target with the keys that the statement can break."""
+        kept = self._kept.of(target.table)
+        if not kept:
+            return target
+        change = change_of(statement.kind, statement.text)
+        breaks = kept.broken_by(change)
+        if (
+            breaks
+            and not change.only_inserts
+            and target.keys
+            and rows_with(target.table, target.keys) is None
+        ):
+            target = replace(target, keys=None)  # The rows that are compared must be locked.
+        return replace(target, breaks=breaks, change=change)
+
+    def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
+        """A target, and what foreign keys make DuckDB look at."""
+        related = self.related(target.table)
+        if not related:
+            return (target,)
+        whole = replace(target, keys=None)
+        return (whole, *(_beside(table, target.shards) for table in related))
+
+    def related(self, table: Table) -> list[Table]:
+        """The tables, besides itself, that a foreign key of DuckDB links to this one, in either direction."""
+        if table.is_distributed:
+            return []
+        catalog = self._gateway.catalog
+        version, found = self._relations
+        if version != catalog.version:
+            with self._lock:
+                found = _relations(self._gateway)
+                self._relations = (catalog.version, found)
+        return [catalog.tables[key] for key in sorted(found.get(table.key, ())) if key in catalog.tables]
+
+    def _target(self, sql: str, parameters: Parameters, kind: StatementKind) -> WriteTarget | None:
+        match kind:
+            case StatementKind.INSERT:
+                return _of_insert(self._gateway, sql, parameters)
+            case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
+                return _of_change(self._gateway, sql, parameters)
+            case StatementKind.COPY_FROM:
+                copied = parse_copy(number_parameters(sql))
+                table = None if copied is None else self._gateway.find_placed(copied.name)
+            case _:
+                raise NotSupportedError(f"{kind.value.upper()} does not modify rows")
+        return None if table is None else _whole(table)
+
+
+def _of_insert(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarget | None:
+    sql = number_parameters(sql)
+    parts = parse_insert(sql)
+    table = None if parts is None else gateway.find_placed(parts.name)
+    if parts is None or table is None:
+        return None
+    if table.is_reference:
+        return _whole(table)
+    pinned = pinned_values(gateway, table, parts, sql)
+    if isinstance(pinned, DealtRows):
+        keys = pinned.keys()
+        return WriteTarget(table, (keys[0][0],), keys, turn=keys[0][0])
+    shards = None if pinned is None else pinned.shards(parameters)
+    if pinned is None or shards is None:
+        return _whole(table)
+    return WriteTarget(table, tuple(sorted(shards)), pinned.keys(parameters))
+
+
+def _of_change(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarget | None:
+    planned = planned_change(gateway, sql, parameters)
+    if planned is None:
+        return None
+    table = planned.table
+    pinned = planned.moved or planned.pinned
+    keys = None if pinned is None else pinned.keys(parameters)
+    if planned.places_rows and keys is None:
+        return _whole(table)
+    # Where no shard can have such a row, one is asked all the same.
+    shards = {table.placements[shard] for shard in planned.routes[0].shards or (0,)}
+    if planned.places_rows:
+        shards.update(shard for shard, _ in keys or ())
+    return WriteTarget(table, tuple(sorted(shards)), keys)
+
+
+def _whole(table: Table) -> WriteTarget:
+    return WriteTarget(table, table.homes)
+
+
+def _beside(table: Table, shards: tuple[int, ...]) -> WriteTarget:
+    """All rows of a table on the shards that it has in common with another one."""
+    return WriteTarget(table, tuple(shard for shard in shards if shard in table.placements))
+
+
+def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, str]]]:
+    """For each table with a foreign key, and each that one refers to: the others that it is linked to, by their keys in
+    the catalog."""
+    if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:
+        return {}  # DuckDB links only legacy tables, and listing its constraints visits every table of every shard.
+    with gateway.asking(about_rows=False) as connection:
+        found = duck.rows(
+            connection,
+            "SELECT DISTINCT system.main.lower(schema_name), system.main.lower(table_name),"
+            " system.main.lower(referenced_table)"
+            " FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'",
+        )
+    linked: dict[tuple[str, str], set[tuple[str, str]]] = {}
+    for schema, child, parent in found:
+        if child != parent:
+            linked.setdefault((schema, child), set()).add((schema, parent))
+            linked.setdefault((schema, parent), set()).add((schema, child))
+    return {key: frozenset(others) for key, others in linked.items()}

@@ -1,0 +1,202 @@
+"""Temporary tables and views that hide a table of the database: in their session, the name alone means them.
+
+They live in the session's connection to the gateway. A statement that may mean one of them runs there as it stands,
+where DuckDB finds temporary ones first and every other table as a view over its shards. That is right for every query;
+of a change, only the target may be hidden.
+"""
+
+from __future__ import annotations
+
+from ...admin.system_tables.population import fill_system_tables
+from ...catalog.model import Definition
+from ...errors import NotSupportedError
+from ...gateway.composed import Composed
+from ...gateway.fixed_names import KnownNames, mentioning
+from ...gateway.results.result import Result
+from ...gateway.shards.definitions import all_texts
+from ...parser.advisory import parse_advisory
+from ...parser.bodies import definition_kind
+from ...parser.classify import StatementKind
+from ...parser.lexer import Kind, significant
+from ...parser.locking import parse_row_locks
+from ...parser.names import folded, object_name
+from ...parser.references import Sort, references
+from ...parser.statement import Statement
+from ...parser.table_lists import one_by_one
+from ...parser.target import name_of_target
+from ...storage import duck, interruption
+from ...storage.rows import HANDED_IN
+from ...types import Parameters, quote_identifier
+from ..context import Context
+from ..queries.queries import stream
+
+_QUERIES = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
+_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
+_NATIVE = _CHANGES | {
+    StatementKind.TRUNCATE,
+    StatementKind.COPY_FROM,
+    StatementKind.ALTER,
+    StatementKind.DROP,
+    StatementKind.CREATE_INDEX,
+    StatementKind.COMMENT,
+}
+_ANALYSED = frozenset(
+    {
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.EXPLAIN_ROUTE,
+        StatementKind.ROW_LOCKS,
+    }
+)
+"""What is planned by the names in the text; all other statements leave it to DuckDB what a name means."""
+
+
+def note_temporaries(context: Context) -> None:
+    """Remember the names of the session's temporary tables and views, after a statement that may have changed them."""
+    context.temporaries = frozenset()  # Should asking fail, a name means what it does without them.
+    with interruption.undisturbed():
+        found = duck.rows(
+            context.connections.gateway,
+            "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
+            " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
+        )
+    context.temporaries = frozenset(folded(name) for (name,) in found) - {HANDED_IN}
+    context.noted_in = context.connections.transactions.explicit
+
+
+def keep_up(context: Context) -> None:
+    """Note them anew where they were noted in a transaction that has ended: DuckDB may have undone what it did."""
+    if context.noted_in is not None and context.noted_in is not context.connections.transactions.explicit:
+        note_temporaries(context)
+
+
+def hides(context: Context, sql: str) -> bool:
+    """Whether a name in the statement may mean a temporary table or view in the place of a table of the database."""
+    catalog = context.gateway.catalog
+    tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
+    hidden = context.temporaries & tables
+    return bool(hidden) and any(
+        folded(lexeme.identifier) in hidden
+        for lexeme in significant(sql)
+        if lexeme.kind in (Kind.WORD, Kind.QUOTED)
+    )
+
+
+def spelled_out(context: Context, statement: Statement) -> Statement | None:
+    """An UPDATE, DELETE or MERGE of a table of the database, with the temporary ones that it reads named in full: no
+    shard takes them for its own then. None for every other statement."""
+    sql = statement.text
+    if statement.kind not in _CHANGES & _ANALYSED or is_about_temporary(context, sql):
+        return None
+    for one in sorted(references(significant(sql)).names, key=lambda one: -one.start):
+        is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
+        if one.sort is Sort.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
+            sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
+    return statement.in_words(sql)
+
+
+def check_names_no_temporary(context: Context, statement: Statement) -> None:
+    """Raise NotSupportedError for a lasting view or macro over a relation that means another one in this session."""
+    if statement.object_kind == "TRIGGER":
+        return  # Its body is looked at whenever it fires.
+    sql = statement.text
+    schema, last = context.gateway.schema_and_name(object_name(sql, statement.object_kind))
+    definition = Definition(definition_kind(sql, statement.object_kind), schema, last, sql)
+    with context.gateway.asking(about_rows=False) as connection:
+        (known,) = mentioning(connection, [definition])
+    relations = KnownNames.of(context.gateway.catalog).relations
+    named = known.relations() & context.temporaries
+    hidden = {name: place for place, name in relations if name in named and place in ("main", known.schema)}
+    if hidden:
+        name = min(hidden)
+        raise NotSupportedError(
+            f'"{name}" is a temporary table or view in this session, but other sessions would see the '
+            "permanent one",
+            hint=f"Use memory.{hidden[name]}.{quote_identifier(name)} to refer to the permanent one, or use "
+            "CREATE TEMP VIEW.",
+        )
+
+
+def check_leaves_tables(context: Context, statement: Statement) -> None:
+    """Raise NotSupportedError for a temporary macro that a table's defaults, checks or generated columns would call in
+    the place of their own."""
+    if statement.object_kind not in ("MACRO", "FUNCTION"):
+        return
+    name = object_name(statement.text, statement.object_kind)[-1]
+    if not context.gateway.has_macro(name.lower()):
+        return
+    with context.gateway.asking(about_rows=False) as connection:
+        texts = all_texts(connection)
+    for table, text in texts:
+        if any(lexeme.identifier.lower() == name.lower() for lexeme in significant(text)):
+            raise NotSupportedError(
+                f'table "{table}" calls macro "{name}", which is hidden by a temporary macro in this session',
+                hint="Use a different name for the temporary macro.",
+            )
+
+
+def is_about_temporary(context: Context, sql: str) -> bool:
+    """Whether what a statement changes or drops is one of the session's temporary tables or views."""
+    target = name_of_target(sql)
+    return target is not None and (
+        (len(target) == 1 and folded(target[0]) in context.temporaries) or target[0].lower() == "temp"
+    )
+
+
+def note_change(context: Context, sql: str) -> None:
+    """Tell the open transaction if a change is of a temporary or an attached table. Raises errors.Error."""
+    connections = context.connections
+    has_any = context.temporaries or context.gateway.has_foreign_functions
+    if not has_any or connections.transactions.explicit is None or (name := name_of_target(sql)) is None:
+        return
+    if is_about_temporary(context, sql):
+        connections.transactions.beside.keep_rows(connections.gateway, name[-1])
+    elif context.gateway.is_elsewhere(name):
+        connections.transactions.beside.has_lasting = True
+
+
+def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
+    """Run a statement for which `hides` says yes; None if it means the same without. Raises errors.Error."""
+    sql = statement.text
+    connection = context.connections.gateway
+    fill_system_tables(context.gateway, sql)
+    if statement.kind in _QUERIES or _takes_no_locks(sql, statement.kind):
+        return stream(context, connection, sql, parameters)
+    if len(one_by_one(sql)) > 1:
+        raise unclear()
+    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
+        verb = statement.kind.value.upper()
+        if statement.kind in (*_CHANGES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
+            note_change(context, sql)
+        if statement.kind not in _CHANGES:
+            duck.execute(connection, sql, parameters)
+            return Result((), verb)
+        from ...gateway.participants.statements import run_whole
+        from .returning import exactly, wants_exact
+
+        returning = any(lexeme.upper == "RETURNING" for lexeme in significant(sql))
+        context.connections.wants_exact = wants_exact(context.wants_returned, sql, None)
+        tag = "INSERT 0" if verb == "INSERT" else verb
+        whole = Composed(((sql, 0),))
+        return exactly(
+            run_whole(context.connections, connection, whole, parameters, tag, returning=returning)
+        )
+    if statement.kind in _ANALYSED:
+        raise unclear()
+    return None
+
+
+def unclear() -> NotSupportedError:
+    """That a statement is planned by names of which a temporary table has taken one."""
+    return NotSupportedError(
+        "a temporary table has the same name as a permanent table used in this statement",
+        hint="Rename the temporary table with ALTER TABLE … RENAME TO.",
+    )
+
+
+def _takes_no_locks(sql: str, kind: StatementKind) -> bool:
+    """Whether a statement that may be a query with locks is one without."""
+    if kind is StatementKind.ROW_LOCKS:
+        return parse_row_locks(sql) is None
+    return kind is StatementKind.ADVISORY and parse_advisory(sql) is None

@@ -1,0 +1,231 @@
+"""A change in steps: the triggers before it, the change itself, the triggers after it; and the changes inside a WITH.
+
+Each step is a change like any other, with its own locks, path and entries in the logs, and all are one transaction.
+Promises: a trigger fires once for a statement, however many shards that changes; those of one timing by their names.
+What DuckDB refuses on a table with triggers is refused.
+Leaves to others: the transaction and the rows between steps (`steps.py`), bodies FOR EACH ROW (`row_triggers.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from functools import partial
+
+from ...catalog.triggers import Trigger
+from ...errors import Error, Notice, NotSupportedError, ProgrammingError
+from ...gateway.composed import Composed, at_position, check
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.fingerprint import number_parameters
+from ...parser.parameters import check_parameters, parameters_in
+from ...parser.statement import Statement
+from ...parser.writable_ctes import changes_within, shared_before, with_common
+from ...storage import duck
+from ...storage.returning import WantsExact, run_returning
+from ...types import Parameters
+from ..context import Context
+from ..privileges.triggers import check_may_fire
+from ..queries.own_rows import changing_own
+from ..queries.row_numbers import with_rowids
+from ..used_tables import uses_of
+from .copy_from import as_insert
+from .events import Event, events_of, is_returned_here
+from .keys.enforcement import working
+from .returning import exactly, wants_exact
+from .row_triggers import for_all_rows
+from .steps import Step, empty_like, into, one_transaction, passed_table
+from .temporary import hides, is_about_temporary, unclear
+
+
+def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
+    """Run a change with its triggers. Raises errors.Error; then its transaction has failed."""
+    with one_transaction(context, partial(uses_of, context, statement)), ExitStack() as stack:
+        check_parameters(number_parameters(statement.text), parameters)
+        return _Steps(context, step, stack).change(statement, parameters)
+
+
+def run_within(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    step: Step,
+    run: Callable[[Statement, Parameters], Result],
+) -> Result:
+    """Run the changes in a statement's WITH, and then the rest of it by `run`. Raises errors.Error."""
+    if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
+        raise NotSupportedError(
+            "EXPLAIN is not supported for a statement with a data-modifying WITH clause",
+            hint="Run EXPLAIN on each statement separately.",
+        )
+    if hides(context, statement.text):  # The steps are planned by the names of the database's tables.
+        raise unclear()
+    if statement.kind is not StatementKind.CREATE_TABLE:  # Which may have clauses of ours.
+        duck.parse(context.connections.gateway, statement.text)
+    text = number_parameters(statement.text)
+    check_parameters(text, parameters)
+    with (
+        one_transaction(context, partial(uses_of, context, statement)),
+        ExitStack() as stack,
+        at_position(None),
+    ):
+        if statement.kind is not StatementKind.CREATE_TABLE:  # Before a definition all must be checked.
+            stack.enter_context(working(context.connections.transactions))
+        rest = _Steps(context, step, stack).without_changes(text, parameters)
+        result = run(Statement(rest), parameters_in(rest, parameters))
+        result.complete(context.gateway.scratch.path)  # An error in its last row must undo the changes, too.
+        return result
+
+
+@dataclass(frozen=True, slots=True)
+class _Steps:
+    """Those of one statement. stack: gets what is to be dropped at its end. chain: the triggers that are firing."""
+
+    context: Context
+    step: Step
+    stack: ExitStack
+    chain: tuple[Trigger, ...] = ()
+
+    def change(self, statement: Statement, parameters: Parameters) -> Result:
+        """Run a change with its triggers."""
+        events = self._begin(statement)
+        if not any(event.passes_rows or is_returned_here(self.context, event) for event in events):
+            result = self.step(self.context, statement, parameters)
+            for event in events:
+                self._fire(event, "AFTER")
+            return result
+        if statement.kind is StatementKind.TRUNCATE:
+            return self._truncate(statement, events)
+        (event,) = events
+        rows, count = self._passing(event, parameters)
+        tag = f"{event.tag} {count}"
+        if event.returning is None:
+            return Result((), tag, rowcount=count)
+        query = event.returned(rows)
+        wants = wants_exact(self.context.wants_returned, statement.text, event.table)
+        connection = self.context.connections.gateway
+        with at_position(None):
+            columns, found = run_returning(connection, query, parameters_in(query, parameters), wants)
+        return exactly(Result(columns, tag, rows=found, rowcount=count))
+
+    def without_changes(self, text: str, parameters: Parameters) -> str:
+        """Run the changes in the WITH of a numbered text: the text with what they have given in their places."""
+        if not all(one.is_at_top for one in changes_within(text)):
+            raise ProgrammingError(
+                "WITH clause containing a data-modifying statement must be at the top level",
+                hint="Move the WITH clause to the beginning of the statement.",
+            )
+        computed: set[str] = set()
+        while found := changes_within(text):
+            shared = [
+                one for one in shared_before(text, found[0]) if text[one.start : one.end] not in computed
+            ]
+            first = (shared or found)[0]
+            body = text[first.start : first.end]
+            if shared:
+                given = self._computed(with_common(first.before, f"SELECT * FROM ({body}\n)"), parameters)
+            else:
+                sql = with_common(first.before, body)
+                given = self._given(Statement(sql), parameters_in(sql, parameters))
+            query = f"SELECT * FROM {given}"
+            computed.add(query)
+            text = text[: first.start] + query + text[first.end :]
+        return text
+
+    def _computed(self, query: str, parameters: Parameters) -> str:
+        """A table with the rows of a query, as the transaction sees them now."""
+        context, used = self.context, parameters_in(query, parameters)
+        rows = passed_table(context, self.stack, f"FROM ({with_rowids(context, query)}) LIMIT 0", used)
+        self.step(context, Statement(f"INSERT INTO {rows} {query}"), used).close()
+        return rows
+
+    def _given(self, statement: Statement, parameters: Parameters) -> str:
+        """Run a change: a table with the rows of its RETURNING or, without one, with how many it has changed."""
+        context = self.context
+        events = [] if is_about_temporary(context, statement.text) else events_of(context.gateway, statement)
+        if not events:
+            # DuckDB changes such a table itself, or says that there is none.
+            if (remote := context.connections.remote) is not None:
+                statement, parameters = self.stack.enter_context(remote.fetching(statement, parameters, None))
+            query = f"WITH duckraft_changed AS ({statement.text}\n) FROM duckraft_changed"
+            with changing_own(context):
+                context.connections.transactions.show_own(query)
+                return passed_table(context, self.stack, query, parameters)
+        if events[0].returning is None:
+            count = self.change(statement, parameters).rowcount
+            return passed_table(context, self.stack, f'SELECT CAST({count} AS BIGINT) AS "Count"')
+        (event,) = self._begin(statement)
+        query = event.returned(self._passing(event, parameters)[0])
+        return passed_table(context, self.stack, query, parameters_in(query, parameters))
+
+    def _begin(self, statement: Statement) -> list[Event]:
+        """Fire the triggers that come before a change."""
+        events = [self._in_chain(event) for event in events_of(self.context.gateway, statement)]
+        for event in events:
+            event.check(self.chain)
+            self._fire(event, "BEFORE")
+        return events
+
+    def _in_chain(self, event: Event) -> Event:
+        """As in DuckDB, a chain that comes back to a table by another event fires nothing more there."""
+        is_back = any(one.table[1:] == event.table.key for one in self.chain)
+        if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
+            return event
+        told = (
+            f"{event.triggers[0]} was not fired because this write was caused by a trigger on the same table"
+        )
+        self.context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
+        return replace(event, triggers=())
+
+    def _passing(self, event: Event, parameters: Parameters) -> tuple[str, int]:
+        """Run a change and the triggers after it: a table with the rows that it has written or deleted; their count."""
+        old, rows, count = self._noting(event, parameters)
+        self._fire(event, "AFTER", old, rows)
+        return rows, count
+
+    def _noting(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
+        """Run a change: the tables with its rows as they were, and as they are; their count."""
+        context, head = self.context, event.head
+        rows = empty_like(context, self.stack, event.table)
+        old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
+        if event.returning is not None:
+            with at_position(None):
+                check(context.connections.gateway, Composed(((event.judged(rows), None),)), parameters)
+        if event.tag == "COPY":
+            query, insert = as_insert(context.gateway, context.connections, head, parameters, "") or ("", "")
+            head = insert + query
+
+        def run(sql: str, wants: WantsExact) -> Result:
+            return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
+
+        return old or rows, rows, into(context, rows, event.table, head, run)
+
+    def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
+        noted = [self._noting(event, None) if event.passes_rows else ("", "", 0) for event in events]
+        count = sum(one for *_, one in noted) + self.step(self.context, statement, None).rowcount
+        for event, (old, rows, _) in zip(events, noted, strict=True):  # Last: what they insert stays.
+            self._fire(event, "AFTER", old, rows)
+        return Result((), "TRUNCATE", rowcount=count)
+
+    def _fire(self, event: Event, timing: str, old: str = "", new: str = "") -> None:
+        """Run the bodies of the triggers of one timing. old, new: the tables with the rows of the change."""
+        for trigger in event.triggers:
+            if trigger.parts.timing != timing:
+                continue
+            inner = replace(self, chain=(*self.chain, trigger))
+            try:
+                with at_position(None):
+                    check_may_fire(self.context, trigger)
+                    body = inner.without_changes(self._body(trigger, old, new), None)
+                    inner.change(Statement(body), None).close()
+            except Error as error:
+                error.detail = "\n".join(filter(None, [error.detail, f"In {trigger}."]))
+                raise
+
+    def _body(self, trigger: Trigger, old: str, new: str) -> str:
+        parts = trigger.parts
+        if parts.for_each_row:
+            return for_all_rows(self.context.gateway, trigger, new)
+        return parts.body_over(f"SELECT * FROM {old}", f"SELECT * FROM {new}")

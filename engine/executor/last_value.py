@@ -1,0 +1,112 @@
+"""PostgreSQL's `lastval()`: the value that this session drew from a sequence most recently.
+
+DuckDB's `currval` reports the draws of all sessions, so it cannot be used. Instead, the value is recorded where
+duckraft sees it: for an INSERT of VALUES that draws for one column, and for a query that only calls `nextval`. Any
+other statement that may draw makes it unknown, and `lastval()` then fails. It never returns another session's value.
+In a cluster all values are drawn on the primary, so the session there has the record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..errors import NotSupportedError, OperationalError
+from ..gateway.columns import drawing_defaults
+from ..gateway.connections.reach import sayer
+from ..gateway.results.result import Result
+from ..lazy import regex
+from ..parser.classify import StatementKind
+from ..parser.insert import parse_copy, parse_insert
+from ..parser.lexer import significant
+from ..parser.statement import Statement
+from ..parser.target import name_of_target
+from .context import Context
+from .layout_changes import ABOUT_ROWS
+
+PLACEHOLDER = "CAST(NULL /* duckraft lastval */ AS BIGINT)"
+"""The translation of `lastval()`. It can be described, and is replaced each time that the statement runs."""
+
+_ONLY_DRAWS = regex(
+    r"""(?is)\s*select\s+(?:cast\s*\(|[\s(])*nextval\s*\(\s*'(?:[^']|'')*'\s*\)"""
+    r"""(?:[\s)]|::\s*\w+|as\s+(?:\w+|"[^"]*"))*(?:from\s+range\(\d+\))?[\s;]*"""
+)
+_INTEGER = regex(r"-?\d+")
+_MAY_USE_DEFAULTS = frozenset(
+    {StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE, StatementKind.COPY_FROM}
+)
+
+
+def with_value(context: Context, sql: str) -> str:
+    """Returns the statement with the session's value for each placeholder. Raises errors.Error."""
+    statement = Statement(sql)
+    if (
+        statement.kind not in ABOUT_ROWS
+        or _calls_sequence(context, sql)
+        or _uses_defaults(context, statement)
+    ):
+        raise NotSupportedError(
+            "lastval() is only supported in a query or a write that does not advance a sequence itself",
+            hint="Run SELECT lastval() as a separate statement, or use INSERT … RETURNING.",
+        )
+    value, cluster = context.last_drawn, context.gateway.cluster
+    if cluster is not None and not cluster.is_primary:
+        ((value,),) = context.at_primary.open(context, cluster).execute(f"SELECT {PLACEHOLDER}").fetchall()
+    if value is None:
+        raise OperationalError(
+            "lastval is not yet defined in this session",
+            sqlstate="55000",
+            hint="It is defined after SELECT nextval(…), and after an INSERT of VALUES with one serial column. "
+            "After other statements, use RETURNING.",
+        )
+    return sql.replace(PLACEHOLDER, f"CAST({value} AS BIGINT)".ljust(len(PLACEHOLDER)))
+
+
+def record(context: Context, values: Sequence[object]) -> None:
+    """Records the last of the values that the session has just drawn."""
+    text = str(values[-1]) if values else ""
+    context.last_drawn = int(text) if _INTEGER.fullmatch(text) else None
+
+
+def before_statement(context: Context, sql: str) -> None:
+    """Forgets the value if a statement that is about to run may draw another."""
+    if context.last_drawn is not None and _calls_sequence(context, sql):
+        context.last_drawn = None
+
+
+def before_write(context: Context, statement: Statement) -> None:
+    """Forgets the value if the defaults of a write may draw another."""
+    if context.last_drawn is not None and _uses_defaults(context, statement):
+        context.last_drawn = None
+
+
+def after_statement(context: Context, sql: str, result: Result) -> Result:
+    """Returns the result of a statement. If that only calls `nextval`, its rows are read and the last is recorded."""
+    if _ONLY_DRAWS.fullmatch(sql) is None:
+        return result
+    rows = result.fetchall()
+    record(context, [value for (value,) in rows])
+    return Result(result.columns, result.tag, rows=rows, rowcount=len(rows))
+
+
+def _calls_sequence(context: Context, sql: str) -> bool:
+    """Views and macros count too, and so does whatever is temporary, since its definition is not in the catalog."""
+    if not (context.has_own_state or context.gateway.sequences.may_draw(sql)):
+        return False
+    says = sayer(sql, context.gateway.catalog)
+    return says("nextval") or says("setval") or any(map(says, context.temporaries))
+
+
+def _uses_defaults(context: Context, statement: Statement) -> bool:
+    sql, kind = statement.text, statement.kind
+    table = context.gateway.find_placed(name_of_target(sql) or ("",)) if kind in _MAY_USE_DEFAULTS else None
+    if table is None or not drawing_defaults(context.gateway, table, ()):
+        return False
+    if kind is StatementKind.MERGE or any(lexeme.upper == "DEFAULT" for lexeme in significant(sql)):
+        return True
+    if kind is StatementKind.UPDATE:
+        return False
+    inserted = parse_insert(sql)
+    parts = inserted or parse_copy(sql)
+    if parts is None or (inserted is not None and inserted.by_name):
+        return True
+    return parts.columns is not None and bool(drawing_defaults(context.gateway, table, parts.columns))

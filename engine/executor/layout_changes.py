@@ -1,0 +1,156 @@
+"""Statements meet tables whose rows get another place: they wait out the switch, and are planned anew.
+
+A statement notes the number of the layout when it begins (`Context.begun`). One that changes rows looks again when it
+has the catalog's lock, behind which no switch can come; a query when it has its snapshot.
+Promises: no statement reads or writes by a layout that is not the one in force, and none that begins anew has done
+anything. A snapshot that is older than a switch is refused the tables that have moved.
+Leaves to others: the switch (`cluster/resharding/`), nodes that have not heard of it (`fencing.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from ..catalog.triggers import triggers_of
+from ..errors import OperationalError, SerializationError
+from ..gateway.connections.reach import reached
+from ..gateway.participants.markers import REQUEST
+from ..parser.classify import StatementKind
+from ..storage import interruption
+from ..storage.rows import HANDED_IN
+from .translations import is_outdated
+
+if TYPE_CHECKING:
+    from ..catalog.model import Catalog, Table
+    from ..parser.statement import Statement
+    from .context import Context
+
+_WAIT_S = 30.0
+"""A switch takes a moment, and a failover in the middle of it some seconds."""
+_STEP_S = 0.002
+
+_OF_NO_TABLE = frozenset(
+    {
+        *(StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY),
+        *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
+        StatementKind.MATERIALIZED,
+    }
+)
+_OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
+"""They may be about a table that they do not name: by its index, by its schema, or as one of all."""
+_CHANGES = frozenset(
+    {
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
+        *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
+    }
+)
+ABOUT_ROWS = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.ROW_LOCKS,
+        StatementKind.LOCK,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
+    }
+)
+
+
+class MovedError(SerializationError):
+    """A table of the statement has moved, or is about to, and the statement has done nothing: it begins anew."""
+
+    def __init__(self) -> None:
+        super().__init__("a table was resharded after the statement was planned")
+
+
+class OutdatedTranslationError(MovedError):
+    """The statement has done nothing, and must be translated again before it is retried (`translations.py`)."""
+
+
+def wait(context: Context, statement: Statement) -> int:
+    """The number of a layout in which no table of a statement is closed. Raises OperationalError (55006)."""
+    ends_at = time.monotonic() + _WAIT_S
+    while True:
+        catalog = context.gateway.catalog
+        if not (closed := _used(context, statement, catalog, _closed(context, catalog))):
+            return catalog.resharding.layout
+        if time.monotonic() > ends_at:
+            raise OperationalError(
+                f'table "{closed[0].name}" is switching to a new layout, and not all of its nodes have '
+                "switched yet",
+                sqlstate="55006",
+                hint="Retry when the nodes are reachable. SHOW TASKS shows what is blocking the switch.",
+                retryable=True,
+            )
+        while context.gateway.catalog is catalog and time.monotonic() <= ends_at:
+            interruption.check()
+            time.sleep(_STEP_S)
+
+
+def check(context: Context) -> None:
+    """Raise MovedError if the statement that runs cannot go on by the layout with which it began."""
+    catalog = context.gateway.catalog
+    if context.begun is None or context.begun[0] == catalog.resharding.layout:
+        return
+    layout, statement = context.begun
+    if statement.kind in _OF_NO_TABLE:
+        return
+    # Another node's statement may be about a table that has left this group.
+    is_fenced = context.catalog_version not in (None, catalog.version) or (
+        context.switches is not None and catalog.resharding.switch not in context.switches
+    )
+    changed = [*_closed(context, catalog), *(one for one in catalog.listed_tables() if one.layout > layout)]
+    # A trigger may write a table that is distributed by now, which takes another kind of transaction.
+    may_fire = statement.kind in _CHANGES and bool(triggers_of(catalog))
+    if is_fenced or may_fire or _used(context, statement, catalog, changed):
+        if context.group_sessions is not None:
+            context.group_sessions.planned.forget()
+        raise MovedError
+
+
+def check_version(context: Context) -> None:
+    """Raise MovedError if the catalog has changed since the attempt began, so that the next attempt is refused."""
+    if context.begun is not None and is_outdated(context, context.begun[1]):
+        raise MovedError
+    if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
+        statement = context.begun[1]
+        if statement.kind in ABOUT_ROWS and HANDED_IN not in statement.written:
+            raise MovedError
+
+
+def check_snapshot(context: Context, statement: Statement) -> None:
+    """Raise SerializationError if the transaction holds a snapshot in which a table of the statement is elsewhere."""
+    catalog, layout = context.gateway.catalog, context.connections.snapshots.layout
+    if layout == catalog.resharding.layout:
+        return
+    moved = [table for table in catalog.listed_tables() if table.layout > layout]
+    if moved := _used(context, statement, catalog, moved):
+        raise SerializationError(
+            f'table "{moved[0].name}" was resharded after the transaction began',
+            hint="Retry the transaction.",
+        )
+
+
+def _closed(context: Context, catalog: Catalog) -> list[Table]:
+    """A transaction that has changed groups goes on to their own fences: they cannot be set before it has ended."""
+    has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
+    tables = [*(catalog.ready_tables() if has_begun else catalog.listed_tables())]
+    if not has_begun:  # A group may have nothing but the shadow yet.
+        tables += [table for shadow in catalog.resharding.shadows for table in shadow.tables]
+    return [table for table in tables if table.key in catalog.resharding.closed]
+
+
+def _used(context: Context, statement: Statement, catalog: Catalog, tables: list[Table]) -> list[Table]:
+    """Those of the tables that a statement may be about."""
+    if not tables or statement.kind in _OF_NO_TABLE:
+        return []
+    if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
+        return tables
+    if statement.written == REQUEST:  # Its table is named in a parameter.
+        return tables
+    if statement.kind in _CHANGES:  # Keys have it look at other tables, and change them.
+        return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]
+    return reached(statement.text, catalog, tables)

@@ -1,0 +1,235 @@
+"""CREATE, ALTER, DROP, COMMENT: the right to define, and owning what is changed."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from ...access.native import native_names
+from ...access.rights import Right, TableRight
+from ...access.roles import RELATION
+from ...errors import Error, NotSupportedError, ProgrammingError
+from ...parser.classify import StatementKind
+from ...parser.clauses import parse_create_table
+from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.names import folded, name_at, object_name
+from ...parser.on_commit import cut_on_commit
+from ...parser.statement import Statement
+from ...parser.target import name_of_target
+from ...storage import duck
+from .checker import Checker, in_database
+from .object_checks import query_of_view
+from .refusals import denied
+from .uses import Name, unreadable, uses_of_query
+
+OBJECT_KINDS = {
+    "TABLE": (RELATION,),
+    "VIEW": (RELATION,),
+    "SEQUENCE": (RELATION,),
+    "COLUMN": (RELATION,),
+    "MACRO": ("MACRO", "MACRO TABLE"),
+    "FUNCTION": ("MACRO", "MACRO TABLE"),
+    "MACRO TABLE": ("MACRO", "MACRO TABLE"),
+    "TYPE": ("TYPE",),
+    "SCHEMA": ("SCHEMA",),
+}
+"""The kinds under which the catalog keeps what is called so in a statement."""
+
+
+def create_table(checker: Checker, statement: Statement) -> None:
+    sql, _ = cut_on_commit(statement.text)
+    parts = parse_create_table(sql)
+    sql = parts.without_storage(sql)
+    if not parts.temporary:
+        checker.judge.require(Right.DEFINE)
+        if parts.or_replace:
+            checker.judge.owner(RELATION, parts.name, is_made=True)
+        if checker.judge.target(RELATION, parts.name) is None:
+            checker.judge.elsewhere(parts.name)
+    if parts.query is not None:
+        checker.query(parts.query)
+        checker.words(sql[: parts.query_start])
+    else:
+        checker.words(sql)
+    _check_calls_no_macro(checker, parts.columns_sql)
+    _check_references(checker, parts.columns_sql, parts.name)
+
+
+def _folded(name: Name) -> Name:
+    return tuple(map(folded, in_database(name)))
+
+
+def _check_references(checker: Checker, sql: str, own: Name) -> None:
+    """Refuse foreign keys to tables to which the user may have none. own: the table that gets them."""
+    lexemes = significant(sql)
+    for index, lexeme in enumerate(lexemes):
+        found = name_at(lexemes, index + 1) if lexeme.upper == "REFERENCES" else None
+        if found is not None and _folded(found[0]) != _folded(own):
+            checker.judge.check_relation(in_database(found[0]), TableRight.REFERENCES)
+
+
+def _check_calls_no_macro(checker: Checker, sql: str) -> None:
+    """Refuse a macro in what a table keeps: whoever uses the table later would call what the macro is by then."""
+    macros = {one.name.lower() for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
+    for lexeme, behind in pairwise(significant(sql)):
+        is_called = lexeme.kind is Kind.SYMBOL or behind.text == "("
+        if is_called and lexeme.identifier.lower() in macros:
+            raise denied(
+                f'must be superuser to use macro "{lexeme.identifier}" in a table definition, because macros '
+                "can be replaced",
+                hint="Use the body of the macro instead.",
+            )
+
+
+def create_definition(checker: Checker, statement: Statement) -> None:
+    sql = statement.text
+    kind = statement.object_kind
+    is_macro = kind in ("MACRO", "FUNCTION")
+    name = object_name(sql, kind)
+    if is_macro and (statement.is_temporary or checker.judge.target("MACRO", name) is None):
+        raise denied(
+            "must be superuser to define temporary macros or macros in other databases",
+            hint="Use CREATE MACRO to create a permanent macro in this database.",
+        )
+    if not statement.is_temporary:
+        checker.judge.require(Right.DEFINE)
+        if checker.judge.target(kind, name) is None:
+            checker.judge.elsewhere(name)
+    if is_macro:
+        _check_hides_none(checker, name)
+    if statement.or_replace and not statement.is_temporary:
+        for known in ("MACRO", "MACRO TABLE") if is_macro else (RELATION if kind == "VIEW" else kind,):
+            checker.judge.owner(known, name, is_made=True)
+    if is_macro:
+        _check_new_macro(checker, sql, name)
+    lexemes = significant(sql)
+    if kind == "VIEW":
+        if statement.is_temporary:
+            checker.judge.check(uses_of_query(checker.connection, query_of_view(sql)))
+        else:
+            _, schema, _ = checker.judge.target(RELATION, name) or (RELATION, "main", "")
+            checker.judge.check_lasting(checker.judge.uses_of_view(schema, sql))
+    elif kind == "TYPE":
+        _type(checker, sql, lexemes)
+    elif not is_macro:
+        checker.words(sql)
+
+
+def _check_hides_none(checker: Checker, name: Name) -> None:
+    """Refuse a macro that would run in everybody's statements, in the place of a function of DuckDB's."""
+    native = native_names()
+    target = checker.judge.target("MACRO", name)
+    if target is not None and target[1] == "main" and target[2] in native.scalars | native.tables:
+        raise denied(
+            f'must be superuser to override DuckDB function "{name[-1]}" with a macro, because it would '
+            "affect all users",
+            hint="Use a different name, or create the macro in another schema.",
+        )
+
+
+def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
+    """Refuse a macro with something in it that its maker may not do.
+
+    Whoever calls one is judged as well. But that comes before the statement runs, and in the place of the macro that it
+    has judged another one could be by then.
+    """
+    with checker.context.gateway.write_lock:
+        duck.execute(checker.connection, "BEGIN")
+        try:
+            duck.execute(checker.connection, sql)
+            checker.judge.check_new_macro(name[-1].lower())
+        finally:
+            duck.clean_up(checker.connection, "ROLLBACK")
+
+
+def _type(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
+    """CREATE TYPE: the values of an ENUM may be those of a query."""
+    places = (index + 1 for index, lexeme in enumerate(lexemes) if lexeme.identifier.upper() == "ENUM")
+    opening = next((at for at in places if [one.text for one in lexemes[at : at + 1]] == ["("]), None)
+    closing = matching_parenthesis(lexemes, opening) if opening is not None else None
+    if opening is None or closing is None or lexemes[opening + 1].kind is Kind.STRING:
+        checker.words(sql)
+        return
+    if closing > opening + 1:
+        checker.query(sql[lexemes[opening].end : lexemes[closing].start])
+    checker.words(sql[: lexemes[opening].start])
+    checker.words(sql[lexemes[closing].end :])
+
+
+def of_owner(checker: Checker, statement: Statement) -> None:
+    """ALTER, DROP, COMMENT, CREATE INDEX: for the owner."""
+    sql = statement.text
+    lexemes = significant(sql)
+    kind = statement.object_kind or (lexemes[1].upper if len(lexemes) > 1 else "")
+    if statement.kind is StatementKind.COMMENT:
+        kind = lexemes[2].upper if len(lexemes) > 2 else ""
+    if statement.kind is StatementKind.DROP:
+        _check_one_name(lexemes)
+    if statement.kind is StatementKind.CREATE_INDEX or kind == "INDEX":
+        _index(checker, statement)
+        return
+    if kind not in OBJECT_KINDS:
+        raise _for_superusers(checker, statement, kind)
+    name = name_of_target(sql)
+    if not name:
+        raise unreadable()
+    for known in OBJECT_KINDS[kind]:
+        checker.judge.owner(known, name)
+    if statement.kind is not StatementKind.DROP:
+        checker.words(sql)
+    if statement.kind is StatementKind.ALTER:
+        _check_calls_no_macro(checker, sql)
+        _check_references(checker, sql, name)
+
+
+def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
+    """The error for an ALTER, DROP or COMMENT of a kind of object that has no owner, or does not exist here."""
+    verb = significant(statement.text)[0].upper
+    what = f"{'COMMENT ON' if verb == 'COMMENT' else verb} {kind}"
+    try:
+        duck.parse(checker.connection, statement.text)
+    except Error:
+        return NotSupportedError(f"{what} is not supported")
+    return denied(f"permission denied: only superusers can run {what}")
+
+
+def _check_one_name(lexemes: list[Lexeme]) -> None:
+    """Refuse a DROP of several: only the first would be looked at."""
+    if any(lexeme.text == "," for lexeme in lexemes):
+        raise ProgrammingError(
+            "DROP supports only one object at a time",
+            sqlstate="42501",
+            hint="Use a separate DROP statement for each object.",
+        )
+
+
+def _index(checker: Checker, statement: Statement) -> None:
+    name = name_of_target(statement.text)
+    if not name or statement.kind is StatementKind.ALTER:
+        raise _for_superusers(checker, statement, "INDEX")
+    if statement.kind is StatementKind.COMMENT:
+        checker.words(statement.text)
+    if statement.kind is StatementKind.CREATE_INDEX:
+        checker.words(statement.text)
+        checker.judge.owner(RELATION, name, must_exist=True)
+        return
+    rows = duck.rows(
+        checker.connection,
+        "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
+        " WHERE system.main.lower(index_name) = system.main.lower($1)",
+        [name[-1]],
+    )
+    rows += [table.key for table in checker.context.gateway.catalog.ready_tables() if table.index(name[-1])]
+    for schema, table in rows:
+        checker.judge.owner(RELATION, (schema, table), must_exist=True)
+
+
+def create_sequence(checker: Checker, statement: Statement) -> None:
+    checker.words(statement.text)
+    if statement.is_temporary:
+        return
+    name = object_name(statement.text, "SEQUENCE")
+    checker.judge.require(Right.DEFINE)
+    if statement.or_replace:
+        checker.judge.owner(RELATION, name, is_made=True)
+    if checker.judge.target(RELATION, name) is None:
+        checker.judge.elsewhere(name)

@@ -1,0 +1,170 @@
+"""Whether a statement that reads or changes rows reaches beyond them: to files, secrets and functions that do.
+
+Promises: it is told by what the statement uses, through views and macros, not by its first words. What DuckDB's parser
+does not tell is looked for among the words.
+Leaves to others: whether somebody may (`object_checks.py`), statements whose kind tells it (`permission.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+from ...access.builtin import READING_FILES, REFUSED_SCALARS, right_to_call
+from ...access.rights import Right
+from ...access.roles import RELATION
+from ...errors import Error
+from ...parser.classify import StatementKind
+from ...parser.clauses import parse_create_table
+from ...parser.dml import parse_change
+from ...parser.lexer import Kind, matching_parenthesis, significant
+from ...parser.locking import without_row_locks
+from ...parser.names import folded
+from ...parser.show import parse_shown_list
+from ...parser.statement import Statement
+from ...storage import duck
+from .object_checks import query_of_view
+from .uses import Call, Name, Uses, uses_of_change, uses_of_expressions, uses_of_merge, uses_of_query
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_Ask = Callable[[duck.Connection, str], Uses]
+
+_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE})
+_OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
+_FILE = re.compile(r"[^\w$ ]|^(?:csv|tsv|json|jsonl|ndjson|parquet|db|duckdb|gz|zst|xlsx)$", re.IGNORECASE)
+"""What a part of a name has that DuckDB takes for a file's."""
+_SECRET_SETTING = re.compile("secret|password|token|key|credential", re.IGNORECASE)
+_BEFORE_RELATIONS = frozenset({"FROM", "JOIN", "PIVOT", "UNPIVOT", "SUMMARIZE", "DESCRIBE", "TABLE", "USING"})
+_MACROS = (
+    "SELECT function_type, macro_definition FROM system.main.duckdb_functions() WHERE NOT internal"
+    " AND macro_definition IS NOT NULL AND system.main.lower(function_name) = system.main.lower($1)"
+)
+_TEMPORARY_VIEWS = (
+    "SELECT sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal"
+    " AND system.main.lower(view_name) = system.main.lower($1)"
+)
+
+
+def reaches_out(context: Context, statement: Statement) -> bool:
+    """Whether the one statement in `sql`, of a kind that has a query or expressions, uses more than the database."""
+    try:
+        with context.gateway.asking(about_rows=False) as connection:
+            reach = _Reach(context, connection)
+            return any(reach.has(ask(connection, text)) for ask, text in _parts(statement))
+    except Error as error:
+        # One that is wrong reaches nothing.
+        return error.sqlstate == "42501" and _names_files(statement.text)
+
+
+def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
+    """The queries and expressions in a statement, and how to ask what each uses."""
+    sql = statement.text
+    lexemes = significant(sql)
+    match statement.kind:
+        case StatementKind.QUERY | StatementKind.ROW_LOCKS | StatementKind.ADVISORY:
+            is_call = lexemes[0].upper == "CALL"
+            yield uses_of_query, f"FROM {sql[lexemes[0].end :]}" if is_call else without_row_locks(sql)
+        case StatementKind.SHOW_CATALOG:
+            shown = parse_shown_list(statement)
+            yield uses_of_query, f"FROM {shown.relation} {sql[shown.rest_start :]}"
+        case kind if kind in _CHANGES:
+            yield uses_of_change, sql
+        case StatementKind.MERGE:
+            parts = parse_change(sql)
+            if parts is not None:
+                yield lambda connection, _: uses_of_merge(connection, parts), sql
+        case StatementKind.CREATE_TABLE:
+            query = parse_create_table(sql).query
+            if query is not None:
+                yield uses_of_query, query
+        case StatementKind.CREATE_DEFINITION if statement.object_kind == "VIEW":
+            yield uses_of_query, query_of_view(sql)
+        case StatementKind.CREATE_DEFINITION if statement.object_kind in ("MACRO", "FUNCTION"):
+            body = query_of_view(sql)
+            first = significant(body)[0]
+            yield (
+                (uses_of_query, body[first.end :]) if first.upper == "TABLE" else (uses_of_expressions, body)
+            )
+        case StatementKind.SETTING:
+            equals = next((lexeme for lexeme in lexemes if lexeme.text == "=" or lexeme.upper == "TO"), None)
+            if equals is not None and "(" in sql[equals.end :]:
+                yield uses_of_expressions, sql[equals.end :].rstrip("; \n")
+        case _:
+            # EXECUTE, CREATE TYPE: only in parentheses there is more than a name.
+            opening = next((index for index, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
+            closing = None if opening is None else matching_parenthesis(lexemes, opening)
+            if opening is not None and closing is not None:
+                yield uses_of_expressions, sql[lexemes[opening].start : lexemes[closing].end]
+
+
+def _names_files(sql: str) -> bool:
+    """Whether a name or a text stands where a relation does and looks like a file's, or a function reads some."""
+    lexemes = significant(sql)
+    for before, lexeme in pairwise(lexemes):
+        is_name = lexeme.kind in (Kind.STRING, Kind.QUOTED)
+        if lexeme.identifier.lower() in READING_FILES:
+            return True
+        if (
+            is_name
+            and (before.upper in _BEFORE_RELATIONS or before.text == ",")
+            and _FILE.search(lexeme.text[1:-1])
+        ):
+            return True
+    return False
+
+
+class _Reach:
+    """Looks into what a statement uses. Each view and macro is looked into once."""
+
+    def __init__(self, context: Context, connection: duck.Connection) -> None:
+        self._context = context
+        self._connection = connection
+        self._seen: set[str] = set()
+
+    def has(self, uses: Uses) -> bool:
+        """Whether something that is used is outside, or leads there."""
+        names = uses.reads | {tuple(path) for _, *path in uses.shown if path}
+        return any(map(self._is_file, names)) or any(map(self._leads_out, uses.calls))
+
+    def _is_file(self, name: Name) -> bool:
+        gateway = self._context.gateway
+        if folded(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
+            rows = duck.rows(self._context.connections.gateway, _TEMPORARY_VIEWS, [name[-1]])
+            return self._is_first(f"temp {name[-1]}") and any(self._view(str(text)) for (text,) in rows)
+        if gateway.is_elsewhere(name):
+            return _FILE.search(name[-1]) is not None
+        schema, last = (part.lower() for part in gateway.schema_and_name(name))
+        if (RELATION, schema, last) not in gateway.catalog.objects():
+            return any(map(_FILE.search, name[:1] if len(name) == 1 else name[-1:]))
+        views = (one for one in gateway.catalog.definitions if one.key == ("VIEW", schema, last))
+        return any(self._is_first(f"{schema}.{last}") and self._view(view.sql) for view in views)
+
+    def _view(self, text: str) -> bool:
+        return self.has(uses_of_query(self._connection, query_of_view(text)))
+
+    def _leads_out(self, call: Call) -> bool:
+        *qualifiers, last = (part.lower() for part in call.name)
+        if _OURS.intersection(qualifiers):
+            return False
+        if self._context.has_own_macros or self._context.gateway.has_macro(last):
+            macros = duck.rows(self._context.connections.gateway, _MACROS, [last])
+            if macros:
+                return self._is_first(f"{last}()") and any(self._macro(*macro) for macro in macros)
+        if call.is_table:
+            return right_to_call(last) in (Right.READ_FILES, True)
+        if last == "current_setting":
+            return any(_SECRET_SETTING.search(name or "") for name in call.constants[:1])
+        return last in REFUSED_SCALARS
+
+    def _macro(self, kind: str, text: str) -> bool:
+        ask = uses_of_query if kind == "table_macro" else uses_of_expressions
+        return self.has(ask(self._connection, text))
+
+    def _is_first(self, key: str) -> bool:
+        is_first = key not in self._seen
+        self._seen.add(key)
+        return is_first

@@ -1,0 +1,105 @@
+"""Which check is for which kind of statement."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from ...access.principal import Principal
+from ...errors import Error
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...storage import duck
+from . import data, ddl, settings, triggers
+from .checker import Checker
+from .refusals import denied
+from .uses import unreadable
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_Check = Callable[[Checker, Statement], None]
+
+_FREE = frozenset(
+    {
+        *(StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS),
+        *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
+    }
+)
+"""What everybody may, or who runs it checks."""
+
+_CHECKS: dict[StatementKind, _Check] = {
+    StatementKind.QUERY: data.query,
+    StatementKind.ADVISORY: data.advisory,
+    StatementKind.ROW_LOCKS: data.row_locks,
+    StatementKind.EXPLAIN: data.explain,
+    StatementKind.EXPLAIN_ROUTE: data.explain_route,
+    StatementKind.SHOW_CATALOG: data.show_catalog,
+    StatementKind.INSERT: data.change,
+    StatementKind.UPDATE: data.change,
+    StatementKind.DELETE: data.change,
+    StatementKind.MERGE: data.merge,
+    StatementKind.TRUNCATE: data.truncate,
+    StatementKind.COPY_FROM: data.copy_from,
+    StatementKind.COPY_TO: data.copy_to,
+    StatementKind.CREATE_TABLE: ddl.create_table,
+    StatementKind.CREATE_DEFINITION: ddl.create_definition,
+    StatementKind.CREATE_SEQUENCE: ddl.create_sequence,
+    StatementKind.CREATE_INDEX: ddl.of_owner,
+    StatementKind.DROP: ddl.of_owner,
+    StatementKind.ALTER: ddl.of_owner,
+    StatementKind.COMMENT: ddl.of_owner,
+    StatementKind.SETTING: settings.setting,
+    StatementKind.PREPARED: data.prepared,
+    StatementKind.CHECKPOINT: settings.operate,
+    StatementKind.LOCK: data.lock,
+    StatementKind.ADMIN: settings.admin,
+}
+"""By kind. What is not here is for superusers: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
+
+_LASTING = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.TRANSACTION,
+    }
+)
+"""Kinds whose answers depend on the text and the catalog alone."""
+
+
+def check_statement(context: Context, principal: Principal, statement: Statement) -> bool:
+    """Raise ProgrammingError unless a principal may run a statement.
+
+    Returns whether the answer holds for every session and every statement of its shape.
+    """
+    is_trigger = statement.object_kind == "TRIGGER"
+    check = triggers.define_trigger if is_trigger else _CHECKS.get(statement.kind)
+    if statement.kind in _FREE:
+        return True
+    if check is None:
+        raise denied(
+            f"permission denied: only superusers can run {significant(statement.text)[0].upper}",
+            hint="If the database has no users, start the server with --allow-files to allow this.",
+        )
+    with context.gateway.asking(about_rows=False) as connection:
+        if statement.kind not in _LASTING:
+            _check_is_one(connection, statement.text)
+        checker = Checker(context, connection, principal, check_statement)
+        check(checker, statement)
+    if checker.judge.lends_files:
+        context.may_read_files = True
+        return False
+    return statement.kind in _LASTING
+
+
+def _check_is_one(connection: duck.Connection, sql: str) -> None:
+    """Refuse a text in which DuckDB sees several statements; those that it parses for the check need no second look."""
+    try:
+        statement = duck.parse(connection, sql)
+    except Error:
+        return  # One of duckraft's own, or none.
+    if statement is None:
+        raise unreadable()

@@ -1,0 +1,497 @@
+"""Whether somebody may use what a statement uses: relations by their names, functions by theirs, views and macros by
+what is in them.
+
+Promises: a view is read with the rights of its owner, a macro with those of who calls it; inside a view it gets no more
+than its own owner has. A name that is no relation of the database may be a file's, and needs the right to read files.
+Leaves to others: what a statement uses (`uses.py`), which statements there are (`kinds.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from ...access.builtin import (
+    HARMLESS_TABLES,
+    LOGS,
+    MONITORING,
+    READING_FILES,
+    REFUSED_SCALARS,
+    SEQUENCE_FUNCTIONS,
+    is_hidden_setting,
+    right_to_call,
+)
+from ...access.native import Native
+from ...access.principal import Principal, RolePrincipal
+from ...access.rights import Right, TableRight
+from ...access.roles import RELATION, Object
+from ...errors import ProgrammingError
+from ...gateway.own_settings import READER
+from ...gateway.participants.markers import NUMBERED
+from ...gateway.shards.binding import ROWS_PREFIX
+from ...parser.bodies import view_body
+from ...parser.lexer import significant
+from ...parser.names import folded as folded_name
+from ...parser.names import name_at
+from ...storage import duck
+from ...storage.rows import HANDED_IN
+from ...types import quote_identifier
+from .refusals import denied, denied_on, missing
+from .uses import Call, Name, Uses, unreadable, uses_of_expressions, uses_of_query
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+_HOMES = frozenset({"memory", "main", "system", "pg_catalog", "information_schema"})
+_STANDARD = frozenset({"pg_catalog", "information_schema", "duckraft_pg", "duckraft_information"})
+_OF_TABLES = ("_tables", "_indexes", "_sequences")
+"""How relations of PostgreSQL's statistics end that tell of tables, as pg_class does."""
+_OF_SESSIONS = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
+"""How relations begin that tell what others do: PostgreSQL's, and those of ours that these are filled from."""
+_STANDARD_PLACES = [[schema] for schema in _STANDARD]
+_OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
+_PLAIN = re.compile(r"\w+")
+_FILE_TYPES = frozenset(
+    {"csv", "tsv", "json", "jsonl", "ndjson", "parquet", "db", "duckdb", "gz", "zst"}
+    | {"avro", "fgb", "geojson", "gpkg", "shp", "sqlite", "xlsx"}
+)
+"""What may stand behind the last dot of a name that DuckDB, or an extension, takes for a file's."""
+_MACROS = (
+    "SELECT function_name, macro_definition, function_type, schema_name FROM system.main.duckdb_functions()"
+    " WHERE database_name = 'memory' AND macro_definition IS NOT NULL"
+)
+
+
+class Judge:
+    """Checks for one principal.
+
+    temporaries: the folded names of its session's temporary tables and views. monitored: the right to read a system
+    table, by its name. view_texts: gives those of the session's temporary views of a name. lends: what is checked is
+    inside of a view of the principal's, which others read.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        connection: duck.Connection,
+        native: Native,
+        principal: Principal,
+        monitored: Callable[[str], Right | None],
+        temporaries: frozenset[str] = frozenset(),
+        view_texts: Callable[[str], Sequence[str]] = lambda _: (),
+        *,
+        lends: bool = False,
+    ) -> None:
+        self._gateway = gateway
+        self._connection = connection
+        self._native = native
+        self._principal = principal
+        self._monitored = monitored
+        self._temporaries = temporaries
+        self._view_texts = view_texts
+        self._lends = lends
+        self._seen: set[tuple[str, str, object]] = set()
+
+    @property
+    def lends_files(self) -> bool:
+        """Whether a file is read by the right of a view's owner."""
+        return any(kind == "file" for _, kind, _ in self._seen)
+
+    def check(self, uses: Uses) -> None:
+        """Raise ProgrammingError (42501) for what the principal may not use, or 42P01 for what is not there."""
+        for names, right in (
+            (uses.reads, TableRight.SELECT),
+            (uses.inserts, TableRight.INSERT),
+            (uses.updates, TableRight.UPDATE),
+            (uses.deletes, TableRight.DELETE),
+        ):
+            for name in sorted(names):
+                self.check_relation(name, right)
+        for shown in uses.shown:
+            self._check_shown(shown)
+        for call in uses.calls:
+            self._check_call(call)
+        if self._lends:
+            self._note_files(uses)
+
+    def check_lasting(self, uses: Uses) -> None:
+        """As `check`, for a definition: it lasts when a table is gone that has a name like a file's."""
+        if any(map(_may_become_file, uses.reads)):
+            self.require(Right.READ_FILES)
+        self.check(uses)
+
+    def require(self, right: Right) -> None:
+        """Raise ProgrammingError (42501) unless the principal has a right on the system."""
+        if not self._principal.may(right):
+            raise denied(f"permission denied: privilege {right} is required", right)
+
+    def owner(self, kind: str, name: Name, *, must_exist: bool = False, is_made: bool = False) -> None:
+        """Raise ProgrammingError (42501) unless the principal owns an object, if there is such a one.
+
+        is_made: it takes the place of one; otherwise a temporary table comes before one of the database.
+        """
+        target = self.target(kind, name)
+        is_hidden = self.is_temporary(name)
+        if is_hidden and not is_made and ("main", name[0].lower()) in self._gateway.catalog.tables:
+            return
+        if target is None:
+            self.elsewhere(name)
+        elif target in self._gateway.catalog.objects():
+            if not self._principal.owns(target):
+                raise denied(f'must be owner of "{name[-1]}"')
+        elif must_exist and not is_hidden:
+            raise missing(name)
+
+    def is_temporary(self, name: Name) -> bool:
+        """Whether a name means a temporary table or view of the session, to DuckDB and to the planner alike."""
+        if len(name) != 1 or folded_name(name[0]) not in self._temporaries:
+            return False
+        lower = name[0].lower()
+        return (
+            lower == folded_name(name[0]) or (RELATION, "main", lower) not in self._gateway.catalog.objects()
+        )
+
+    def target(self, kind: str, name: Name) -> Object | None:
+        """The object of the database that a name means, or would mean; None if it is elsewhere."""
+        folded = tuple(part.lower() for part in name)
+        if kind == "SCHEMA":
+            return (kind, "main", folded[-1]) if len(folded) == 1 or folded[0] == "memory" else None
+        if folded[0] in ("temp", "system") and len(folded) > 1:
+            return None
+        if len(folded) > 1 and self._gateway.is_elsewhere(name):
+            return None
+        schema, last = self._gateway.schema_and_name(name)
+        return kind, schema.lower(), last.lower()
+
+    def elsewhere(self, name: Name) -> None:
+        """A name in another database: the session's temporary ones are its own, attached ones are files."""
+        first = name[0].lower()
+        if first.startswith("duckraft") and first != "duckraft":
+            raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
+        if first != "temp":
+            self.require(Right.READ_FILES)
+            self.require(Right.WRITE_FILES)
+
+    def check_relation(self, name: Name, right: TableRight) -> None:
+        """Raise ProgrammingError unless the principal has a right on what a name means."""
+        if _may_become_file(name) and not self._has_relation(name):
+            self._check_outside(name, right)
+            return
+        folded: Name = tuple(part.lower() for part in name)
+        if len(folded) > 1 and folded[0] == "memory":
+            folded = folded[1:]
+        if self.is_temporary(name):
+            self._check_temporary(folded_name(name[0]))
+            return
+        if len(name) == 2 and name[0].lower() == "main" and folded_name(name[1]) in self._temporaries:
+            self._check_temporary(
+                folded_name(name[1])
+            )  # To DuckDB, "main" is the schema of temporary ones as well.
+        if len(folded) == 1 and folded[0] == HANDED_IN:
+            return
+        if self._is_own_or_system(folded, right):
+            return
+        if len(folded) <= 2:
+            target = (RELATION, folded[0] if len(folded) == 2 else "main", name[-1].lower())
+            if target in self._gateway.catalog.objects():
+                if not self._principal.may_on(target, right):
+                    raise denied_on(name, right)
+                self._check_view(target)
+                return
+        if len(name) == 1 and _PLAIN.fullmatch(name[0]):
+            raise missing(name)
+        self._check_outside(name, right)
+
+    def _has_relation(self, name: Name) -> bool:
+        """Whether DuckDB finds a relation of this name for the session: otherwise it looks for a file."""
+        *qualifiers, last = map(folded_name, name)
+        if qualifiers in ([], ["temp"], ["temp", "main"]) and last in self._temporaries:
+            return True
+        try:
+            # It knows the search path and how names compare, and never takes one for a file's.
+            duck.execute(
+                self._connection,
+                "SELECT 1 FROM system.main.pragma_table_info($1)",
+                [".".join(map(quote_identifier, name))],
+            )
+        except ProgrammingError as error:
+            if error.sqlstate != "42P01":
+                raise
+            return False
+        return True
+
+    def _is_own_or_system(self, folded: Name, right: TableRight) -> bool:
+        """Whether a relation is temporary or one that describes the database, which then may be read."""
+        *qualifiers, last = folded
+        if qualifiers[:1] == ["temp"]:
+            self._check_temporary(last)
+            return True
+        is_native = last in self._native.relations
+        if qualifiers == ["duckraft"]:
+            self._only_read(right)
+            needed = self._monitored(last)
+            if needed is not None:
+                self.require(needed)
+            return True
+        is_standard = qualifiers[-1:] in _STANDARD_PLACES and qualifiers[:-1] in ([], ["system"])
+        if is_standard or qualifiers[:1] == ["system"]:
+            self._only_read(right)
+        elif qualifiers or not is_native or (RELATION, "main", last) in self._gateway.catalog.objects():
+            return False
+        tells_of_sessions = last.startswith(_OF_SESSIONS) and not last.endswith(_OF_TABLES)
+        tells_of_instance = last in MONITORING and qualifiers != ["duckraft_pg"]
+        if last in LOGS:
+            raise denied(f"permission denied for {last}", hint="Only superusers can read it.")
+        if tells_of_instance or tells_of_sessions:
+            self.require(Right.MONITOR)
+        elif qualifiers and not is_native and not is_standard:
+            return False
+        return True
+
+    def _only_read(self, right: TableRight) -> None:
+        if right is not TableRight.SELECT:
+            raise denied("system tables are read-only")
+
+    def _check_temporary(self, name: str) -> None:
+        if self._first("temporary view", name):
+            for text in self._view_texts(name):
+                self.check(uses_of_query(self._connection, query_of_view(text)))
+
+    def _check_view(self, target: Object) -> None:
+        """What a view reads is read with its owner's rights; superusers have all."""
+        catalog = self._gateway.catalog
+        view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
+        if view is None or not self._first("view", target):
+            return
+        owner = catalog.access.owners.get(target, "")
+        uses = self.uses_of_view(view.schema, view.sql)
+        if self._has_all(owner):
+            self._check_lent(uses)
+            return
+        try:
+            self._judge_of(owner).check(uses)
+        except ProgrammingError as error:
+            error.detail = f'View "{view.name}" runs with the privileges of its owner, "{owner}".'
+            raise
+
+    def uses_of_view(self, schema: str, sql: str) -> Uses:
+        """What the text of a view uses. Names without a schema mean what is in that of the view, if it is there."""
+        uses = uses_of_query(self._connection, query_of_view(sql))
+        place, objects = schema.lower(), self._gateway.catalog.objects()
+        if place != "main":
+            uses.reads = {
+                (schema, *name) if len(name) == 1 and (RELATION, place, name[0].lower()) in objects else name
+                for name in uses.reads
+            }
+        return uses
+
+    def _check_lent(self, uses: Uses) -> None:
+        """Inside a superuser's view: it lends no rights to views and macros of others, who may change them."""
+        self._note_files(uses)
+        for name in uses.reads:
+            target = self.target(RELATION, name)
+            if target is not None:
+                self._check_view(target)
+        for call in uses.calls:
+            for inner, owner in self._macros(call.name[-1].lower()):
+                if not self._has_all(owner):
+                    self._judge_of(owner).check(inner)
+                elif self._first("lent macro", call.name[-1].lower()):
+                    self._check_lent(inner)
+
+    def _note_files(self, uses: Uses) -> None:
+        """Remember it if something inside of a view reads files."""
+        names = (name for name in uses.reads if _may_become_file(name) and not self._has_relation(name))
+        calls = (call.name for call in uses.calls if call.name[-1].lower() in READING_FILES)
+        for name in (*names, *calls):
+            self._first("file", name)
+
+    def _judge_of(self, owner: str) -> Judge:
+        """One that checks the inside of a view with the rights of its owner."""
+        principal = RolePrincipal(self._gateway.catalog.access, owner)
+        judge = Judge(self._gateway, self._connection, self._native, principal, self._monitored, lends=True)
+        judge._seen = self._seen
+        return judge
+
+    def _has_all(self, owner: str) -> bool:
+        """Whether an owner may everything: a superuser, or nobody."""
+        return not owner or self._gateway.catalog.access.is_superuser(owner)
+
+    def _check_outside(self, name: Name, right: TableRight) -> None:
+        """A name that may be a file's, or that of a table in an attached one."""
+        first = name[0].lower()
+        if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
+            raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
+        needed = Right.READ_FILES if right is TableRight.SELECT else Right.WRITE_FILES
+        if not self._principal.may(needed):
+            if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
+                raise missing(name[1:] if name[0].lower() == "main" else name)
+            raise denied(
+                f'''"{".".join(name)}" is not a table in this database, and reading files requires '''
+                f"privilege {needed}",
+                needed,
+            )
+
+    def _check_shown(self, shown: Name) -> None:
+        kind, *path = shown
+        name = tuple(path)
+        if kind == "SHOW" and not all(map(_PLAIN.fullmatch, name)):
+            self._check_outside(name, TableRight.SELECT)
+        if (
+            kind == "SHOW"
+            and is_hidden_setting(name[-1])
+            and (RELATION, "main", name[-1].lower()) not in (self._gateway.catalog.objects())
+        ):
+            self.require(Right.MONITOR)
+
+    def _check_call(self, call: Call) -> None:
+        *qualifiers, last = (part.lower() for part in call.name)
+        known = self._native.tables if call.is_table else self._native.scalars | REFUSED_SCALARS
+        is_ours = qualifiers[-1:] != [] and qualifiers[-1] in _OURS and qualifiers[:-1] in ([], ["memory"])
+        schemas = {key[2] for key in self._gateway.catalog.objects() if key[0] == "SCHEMA"}
+        if not is_ours and not _HOMES.union(schemas).issuperset(qualifiers):
+            self.require(Right.READ_FILES)
+            self.require(Right.LOAD_EXTENSIONS)
+        # One of the same name as a function of DuckDB's may stand for either.
+        if (self._check_macro(last) or is_ours) and last not in known and last != READER:
+            return
+        if call.is_table:
+            self._check_table_function(last)
+        elif last in REFUSED_SCALARS or last.startswith("__internal_"):
+            raise denied(f"permission denied for function {last}", hint="Only superusers can call it.")
+        elif last in SEQUENCE_FUNCTIONS:
+            self._check_sequence(call)
+        elif last in ("current_setting", "set_config", READER):
+            if not call.constants or call.constants[0] is None or is_hidden_setting(call.constants[0]):
+                self.require(Right.MONITOR)
+        elif last not in known and last not in HARMLESS_TABLES:
+            self._check_extension(last)
+
+    def check_word(self, name: str, constant: str | None) -> None:
+        """Raise ProgrammingError for the name of a function that may not be called, wherever it stands.
+
+        constant: its first argument, if that is a text.
+        """
+        if name in self._native.tables and right_to_call(name) is not None:
+            raise denied(f"permission denied for function {name}")
+        if name in REFUSED_SCALARS:
+            raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
+        if name in SEQUENCE_FUNCTIONS:
+            self._check_sequence(Call((name,), (constant,), is_table=False))
+        self._check_macro(name)
+
+    def is_table(self, name: Name) -> bool:
+        """Whether a name is that of a table of the database, or of one that is nowhere yet."""
+        target = self.target(RELATION, name)
+        return target is not None and target[1:] in self._gateway.catalog.tables
+
+    def _check_table_function(self, name: str) -> None:
+        if (
+            quote_identifier(name) == NUMBERED
+            and self._gateway.groups is None
+            and not self._gateway.has_macro(name)
+        ):
+            return  # It is expanded for a coordinator, and unknown to DuckDB otherwise.
+        if name not in self._native.tables and name not in READING_FILES:
+            self._check_extension(name)
+            return
+        needed = right_to_call(name)
+        if needed is True:
+            raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
+        if isinstance(needed, Right) and not self._principal.may(needed):
+            raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
+
+    def _check_extension(self, name: str) -> None:
+        """A function that DuckDB does not have by itself: one of an extension or of duckraft, or none."""
+        found = duck.rows(
+            self._connection,
+            "SELECT database_name, internal FROM system.main.duckdb_functions()"
+            " WHERE system.main.lower(function_name) = $1",
+            [name],
+        )
+        if any(database == "memory" and not internal for database, internal in found):
+            return  # Made by duckraft: the macros of users were looked at before.
+        if found:
+            self.require(Right.LOAD_EXTENSIONS)
+        elif not self._principal.may(Right.LOAD_EXTENSIONS):
+            # DuckDB would look for an extension that has it.
+            raise ProgrammingError(
+                f"function {name} does not exist",
+                sqlstate="42883",
+                hint="If an extension provides it, loading the extension requires privilege "
+                f"{Right.LOAD_EXTENSIONS}.",
+            )
+
+    def _check_macro(self, name: str) -> bool:
+        """Whether a name is that of a macro of a user's; what is in it is checked."""
+        if not self._gateway.has_macro(name):
+            return False
+        if not self._first("macro", name):
+            return True
+        # Made before the session's temporary tables, it may mean others by their names.
+        temporaries, self._temporaries = self._temporaries, frozenset()
+        try:
+            for uses, owner in self._macros(name):
+                self.check(uses)
+                if self._lends and owner != self._principal.name and not self._has_all(owner):
+                    self._judge_of(owner).check(uses)
+        finally:
+            self._temporaries = temporaries
+        return True
+
+    def check_new_macro(self, name: str) -> None:
+        """Raise ProgrammingError for what is in a macro that was made on the connection alone. name: folded."""
+        for uses, _ in self._bodies(name):
+            self.check_lasting(uses)
+
+    def _macros(self, name: str) -> list[tuple[Uses, str]]:
+        """What the macros of a name use, and who owns each."""
+        return self._bodies(name) if self._gateway.has_macro(name) else []
+
+    def _bodies(self, name: str) -> list[tuple[Uses, str]]:
+        found: list[tuple[Uses, str]] = []
+        for known, text, function_type, schema in duck.rows(self._connection, _MACROS):
+            if str(known).lower() != name:
+                continue
+            is_table = function_type == "table_macro"
+            ask = uses_of_query if is_table else uses_of_expressions
+            target = ("MACRO TABLE" if is_table else "MACRO", str(schema).lower(), name)
+            owner = self._gateway.catalog.access.owners.get(target, "")
+            found.append((ask(self._connection, str(text)), owner))
+        return found
+
+    def _check_sequence(self, call: Call) -> None:
+        text = call.constants[0] if call.constants else None
+        found = name_at(significant(text), 0) if text else None
+        if found is None:
+            raise denied(
+                f"{call.name[-1]} requires the sequence name as a string literal", hint="nextval('name')"
+            )
+        target = self.target(RELATION, found[0])
+        if target is not None and target in self._gateway.catalog.objects():
+            if not self._principal.may_on(target, TableRight.UPDATE):
+                raise denied_on(found[0], TableRight.UPDATE)
+        elif target is None:
+            self.elsewhere(found[0])
+
+    def _first(self, kind: str, key: object) -> bool:
+        """Whether this is the first time that something is looked into for this principal; circles end here."""
+        looked_into = (self._principal.name, kind, key)
+        is_first = looked_into not in self._seen
+        self._seen.add(looked_into)
+        return is_first
+
+
+def _may_become_file(name: Name) -> bool:
+    """Whether a name means a file where there is no relation of that name, as in `FROM notes.csv`."""
+    ending = name[-1].lower().partition("?")[0]  # Behind it DuckDB expects what a URL asks for.
+    return any("." in part for part in name) or (len(name) > 1 and ending in _FILE_TYPES)
+
+
+def query_of_view(text: str) -> str:
+    """The query in a CREATE VIEW."""
+    body = view_body(text)
+    if body is None:
+        raise unreadable()
+    return text[body.start : body.end]

@@ -1,0 +1,271 @@
+"""Whether a session may run a statement, told before any of it runs.
+
+Promises: the program that embeds the database and superusers pay one comparison. For all others every statement is
+looked into, on every road: what it reads, changes, calls and defines. What cannot be looked into is refused (42501).
+Rights are those of the catalog in force when the statement begins: a REVOKE holds for the next one. That a statement
+may run is remembered for its shape (the text but for numbers and compared values) and the version of the catalog.
+Leaves to others: what rights there are (`access`), what each kind of statement needs (`permitting`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from ...access import closed_files
+from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
+from ...access.principal import Anybody, Principal, RolePrincipal
+from ...access.rights import Right
+from ...access.roles import NO_USER
+from ...catalog.catalogs import MAKER
+from ...errors import Error
+from ...gateway.own_settings import OWN
+from ...gateway.services.access_control import EMBEDDED
+from ...lazy import regex
+from ...parser.classify import StatementKind
+from ...parser.explain import parse_explain
+from ...parser.lexer import Kind, Lexeme, scan, significant
+from ...parser.literal_rows import without_rows
+from ...parser.statement import Statement
+from ...parser.table_lists import one_by_one
+from ..settings.duckdb_settings import parts_of
+from .uses import unreadable
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_ODD_BLANKS = regex("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
+_QUOTED = regex(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
+_HARD_TO_QUOTE = regex(r"\\|--|/\*")
+"""Behind an escape or a comment it takes more to tell where a text ends."""
+_DOLLAR_QUOTE = regex(r"\$(?!\d)")
+_COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
+_MAKES = frozenset(
+    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
+)
+_RECORDED = frozenset(
+    {
+        StatementKind.ADMIN,
+        StatementKind.ATTACHMENT,
+        StatementKind.FILES,
+        StatementKind.CHECKPOINT,
+        StatementKind.DROP,
+        StatementKind.ALTER,
+        StatementKind.COPY_TO,
+        StatementKind.COPY_FROM,
+    }
+)
+"""Kinds of which the audit log has a line where a remote user sends them; those about roles and the archive
+it has from everybody."""
+_MAY_REACH_OUT = frozenset(
+    {
+        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY, StatementKind.SHOW_CATALOG),
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION),
+        *(StatementKind.SETTING, StatementKind.PREPARED),
+    }
+)
+"""Kinds of which it has one where they use files, secrets and the like."""
+_TOLD_BY_WORDS = frozenset({StatementKind.QUERY, StatementKind.SETTING, StatementKind.PREPARED})
+_INSIDE = "\0inside"
+"""In the place of a user: what is remembered is that a shape of statements uses nothing but the database."""
+
+
+def _are_in_texts(sql: str) -> bool:
+    """Whether all odd blanks are certainly in plain texts, and all dollars there or in parameters."""
+    if _HARD_TO_QUOTE.search(sql):
+        return False
+    rest = _QUOTED.sub(lambda found: "''" if found[0][0] == "'" else found[0], sql)
+    return _ODD_BLANKS.search(rest) is None and _DOLLAR_QUOTE.search(rest) is None
+
+
+def admit(context: Context, statement: Statement) -> None:
+    """Raise ProgrammingError unless the session's client may run a statement, which runs on its connections next.
+
+    DuckDB itself is kept from files while a statement runs that may not read any.
+    """
+    if context.client.protocol == EMBEDDED:
+        return
+    context.gateway.access.keep_files_out()
+    sql = statement.written
+    for single in one_by_one(sql):
+        check(context, statement if single is sql else Statement(single))
+    context.connections.permit_files(is_permitted=context.may_read_files)
+    if not context.may_read_files:
+        closed_files.check(sql)
+
+
+def check(context: Context, statement: Statement) -> None:
+    """Raise ProgrammingError unless the session's client may run a statement."""
+    sql = statement.written
+    client = context.client
+    if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
+        context.may_read_files = True
+        return
+    permissions = context.gateway.permissions
+    catalog = context.gateway.catalog
+    principal = _principal(context)
+    context.may_read_files = principal.may(Right.READ_FILES)
+    is_shared = not context.temporaries and not context.has_own_macros
+    if is_shared and permissions.knows(principal.identity, sql, catalog.version):
+        return
+    if "$" in sql and _ODD_BLANKS.search(sql) and not _are_in_texts(sql):
+        raise unreadable()  # Where there may be a dollar quote, DuckDB takes these blanks for letters.
+    shape = _shape(sql)
+    if is_shared and permissions.knows(principal.identity, shape, catalog.version):
+        return
+    from .kinds import check_statement  # Late: the program that embeds the database is not asked.
+
+    try:
+        is_lasting = check_statement(context, principal, statement)
+    except Error as error:
+        if error.sqlstate == "42501":
+            context.gateway.access.record(
+                client, "refused", sql, error.sqlstate, session=context.connections.transactions.session
+            )
+        raise
+    if is_lasting and is_shared:
+        # By its text as well: prepared statements come again and again with the same one.
+        permissions.learn(principal.identity, shape, catalog.version)
+        permissions.learn(principal.identity, sql, catalog.version)
+
+
+def may_read_files(context: Context) -> bool:
+    """Whether the session's client has the right to, whatever its statement reads."""
+    client = context.client
+    if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
+        return True
+    return _principal(context).may(Right.READ_FILES)
+
+
+@contextmanager
+def owning(context: Context, statement: Statement) -> Iterator[None]:
+    """Whatever the block makes that was not there belongs to the session's user."""
+    user = context.client.user or NO_USER
+    if statement.kind not in _MAKES or statement.is_temporary:
+        yield
+        return
+    before = MAKER.set(user)
+    try:
+        yield
+    finally:
+        MAKER.reset(before)
+
+
+@contextmanager
+def auditing(context: Context, statement: Statement) -> Iterator[None]:
+    """What the block does, and how it ends, is a line of the audit log, where the statement is worth one."""
+    is_remote = context.client.protocol != EMBEDDED
+    is_grave = statement.kind is StatementKind.ACCESS or (
+        statement.kind is StatementKind.ADMIN and statement.object_kind == "ARCHIVE"
+    )
+    if not is_grave and not (is_remote and _is_recorded(context, statement)):
+        yield
+        return
+    outcome = "00000"
+    try:
+        yield
+    except Error as error:
+        outcome = error.sqlstate
+        raise
+    finally:
+        session = context.connections.transactions.session
+        context.gateway.access.record(context.client, "statement", statement.text, outcome, session=session)
+
+
+def _is_recorded(context: Context, statement: Statement) -> bool:
+    """Whether a statement of a remote user is worth a line: what it uses is more than its session and the rows."""
+    sql = statement.text
+    if statement.kind in _RECORDED:
+        return True
+    if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
+        body = sql[parse_explain(sql).body_start :] if statement.kind is StatementKind.EXPLAIN else ""
+        return bool(body) and _is_recorded(context, Statement(body))
+    if statement.kind not in _MAY_REACH_OUT:
+        return False
+    if statement.kind in _TOLD_BY_WORDS:
+        lexemes = significant(sql)
+        if statement.kind is StatementKind.SETTING and _reaches_other_sessions(lexemes):
+            return True
+        if statement.kind is StatementKind.QUERY and lexemes[0].upper == "CREATE":
+            return True  # CREATE SECRET
+        if lexemes[0].upper == "PREPARE":
+            return False  # Its EXECUTE has a line.
+    return not _stays_inside(context, statement)
+
+
+def _reaches_other_sessions(lexemes: list[Lexeme]) -> bool:
+    """Whether a SET, PRAGMA and the like is of more than the session."""
+    verb, scope, name, _ = parts_of(lexemes)
+    is_global = [lexeme.upper for lexeme in lexemes[1:2]] == ["GLOBAL"] or (
+        name in OWN and OWN[name].is_global
+    )
+    is_own = scope == "VARIABLE" or name in OWN or name in LOCAL_SETTINGS or name in HARMLESS_TABLES
+    return verb in ("INSTALL", "LOAD") or (verb != "USE" and (is_global or not is_own))
+
+
+def _stays_inside(context: Context, statement: Statement) -> bool:
+    """Whether a statement uses nothing but the database. That is remembered, as permissions are."""
+    sql = statement.text
+    permissions, version = context.gateway.permissions, context.gateway.catalog.version
+    is_shared = not context.temporaries and not context.has_own_macros
+    if statement.kind is StatementKind.INSERT:
+        sql = without_rows(sql)
+    if is_shared and permissions.knows(_INSIDE, sql, version):
+        return True
+    shape = _shape(sql)
+    if is_shared and permissions.knows(_INSIDE, shape, version):
+        return True
+    from .external_access import reaches_out  # Late: the program that embeds the database is not asked.
+
+    if reaches_out(context, statement.in_words(sql)):
+        return False
+    if is_shared:
+        permissions.learn(_INSIDE, shape, version)
+        permissions.learn(_INSIDE, sql, version)
+    return True
+
+
+def _principal(context: Context) -> Principal:
+    control = context.gateway.access
+    if not control.has_users:
+        return Anybody()
+    role = control.check_same(context.client)
+    return RolePrincipal(control.rules, role.name, control.allow_files)
+
+
+def _shape(sql: str) -> str:
+    """The text without numbers, and compared or inserted values: they name nothing. Else every byte counts."""
+    pieces: list[str] = []
+    before, lexemes = "", scan(sql)
+    inserted = _inserted_values(lexemes)
+    is_listed = False  # Among the constants of an IN (…).
+    for at, lexeme in enumerate(lexemes):
+        # As in 'ids'.nextval(), where a comment may come before the dot.
+        is_argument = any(one.text == "." or one.kind is Kind.COMMENT for one in lexemes[at + 1 : at + 2])
+        is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'") and not is_argument
+        is_value = lexeme.kind is Kind.NUMBER or (
+            is_plain and (is_listed or before in _COMPARISONS or at in inserted)
+        )
+        pieces.append("0" if is_value else lexeme.text)
+        is_listed = (is_listed and (is_value or lexeme.text == ",")) or (
+            lexeme.text == "(" and before.upper() == "IN"
+        )
+        before = lexeme.text
+    return "\n".join(pieces)
+
+
+def _inserted_values(lexemes: Sequence[Lexeme]) -> set[int]:
+    """In INSERT … VALUES, the positions of the lexemes that are a whole value of a row, but for a cast."""
+    found: set[int] = set()
+    depth, are_rows = 0, False
+    for at, lexeme in enumerate(lexemes if lexemes and lexemes[0].upper == "INSERT" else ()):
+        if not are_rows:
+            are_rows = not depth and lexeme.upper == "VALUES"
+        elif lexeme.upper in ("SELECT", "FROM") or (not depth and lexeme.text not in ("(", ",")):
+            break
+        elif depth == 1 and lexemes[at - 1].text in ("(", ","):
+            found.update([at] if at + 1 < len(lexemes) and lexemes[at + 1].text in (")", ",", "::") else ())
+        depth += (lexeme.text == "(") - (lexeme.text == ")")
+    return found

@@ -1,0 +1,115 @@
+"""Settings, pragmas, extensions, and what is for those who operate the database."""
+
+from __future__ import annotations
+
+from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
+from ...access.rights import Right
+from ...access.roles import RELATION
+from ...gateway.own_settings import OWN
+from ...parser.lexer import Lexeme, significant
+from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
+from ...parser.statement import Statement
+from ..settings.duckdb_settings import parts_of
+from .checker import Checker
+from .refusals import denied
+from .uses import unreadable
+
+
+def setting(checker: Checker, statement: Statement) -> None:
+    sql = statement.text
+    lexemes = significant(sql)
+    verb = lexemes[0].upper
+    if verb in ("INSTALL", "LOAD"):
+        checker.judge.require(Right.LOAD_EXTENSIONS)
+        return
+    if verb == "PRAGMA":
+        _pragma(checker, sql, lexemes)
+        return
+    if verb == "USE":
+        return
+    scope, name = parts_of(lexemes)[1:3]
+    equals = next((index for index, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), None)
+    if verb == "SET" and equals is not None:
+        value = [lexeme for lexeme in lexemes[equals + 1 :] if lexeme.text != ";"]
+        if len(value) > 1 or any(lexeme.text == "(" for lexeme in value):
+            checker.expressions(value, sql)
+    is_global = len(lexemes) > 1 and lexemes[1].upper == "GLOBAL"
+    _check_setting(checker, name, is_variable=scope == "VARIABLE", is_global=is_global)
+
+
+def _check_setting(checker: Checker, name: str, *, is_variable: bool, is_global: bool) -> None:
+    if is_variable:
+        if name.startswith("duckraft"):
+            raise denied(f'variable "{name}" is internal to duckraft')
+        return
+    if name in OWN and not is_global and not OWN[name].is_global:
+        return
+    if name in OWN or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
+        checker.judge.require(Right.OPERATE)
+    elif name not in LOCAL_SETTINGS:
+        raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")
+
+
+def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
+    name = lexemes[1].identifier.lower() if len(lexemes) > 1 else ""
+    if any(lexeme.text == "=" for lexeme in lexemes[2:3]):
+        _check_setting(checker, name, is_variable=False, is_global=False)
+        checker.words(sql[lexemes[2].end :])
+    elif name == "force_checkpoint":
+        checker.judge.require(Right.OPERATE)
+    else:
+        needed = right_to_call(name)
+        if needed is True:
+            raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")
+        if isinstance(needed, Right):
+            checker.judge.require(needed)
+        checker.words(sql[lexemes[1].end :])
+
+
+def operate(checker: Checker, statement: Statement) -> None:
+    words = [lexeme.upper for lexeme in significant(statement.text)[:2]]
+    if words[0] == "FORCE" and words[1:] != ["CHECKPOINT"]:
+        raise unreadable()  # FORCE INSTALL
+    checker.judge.require(Right.OPERATE)
+    checker.words(statement.text)
+
+
+def _resharding(checker: Checker, request: Request) -> None:
+    """Owners may change the layout of their tables, and steer its task. Who takes others along must OPERATE."""
+    catalog = checker.context.gateway.catalog
+    for expression in request.expressions:
+        checker.expressions(significant(expression), expression)
+    if request.verb is Verb.STEP or checker.principal.may(Right.OPERATE):
+        return  # Who serves a step looks at that.
+    task = catalog.resharding.task(request.numbers[0]) if request.verb in OF_TASKS else None
+    if task is None and (request.verb not in OF_ALTER or request.cascades):
+        checker.judge.require(Right.OPERATE)
+    for name in [request.table] if task is None else task.names:
+        checker.judge.owner(RELATION, name)
+
+
+def admin(checker: Checker, statement: Statement) -> None:
+    from ...admin import registry
+
+    if statement.object_kind == "TASK":
+        _resharding(checker, parse_resharding(statement.text))
+        return
+    command = registry.command_of(statement.text)
+    if command is not None and command.is_for_superusers:
+        raise denied(
+            f"permission denied: only superusers can run {' '.join(command.words)}",
+            hint="If the database has no users, start the server with --allow-files to allow this.",
+        )
+    if command is not None and command.right is not None:
+        checker.judge.require(command.right)
+    if command is not None and command.words == ("RESTORE", "TABLE"):
+        names = command.grammar.parse(statement.text).names
+        if "name" in names and not _is_usual_name(names["name"], names["table"]):
+            checker.judge.require(
+                Right.DEFINE
+            )  # A new name can hide another, of a file or of another schema.
+
+
+def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
+    is_beside = len(name) == 1 or name[:-1] == table[:-1]
+    return is_beside and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"

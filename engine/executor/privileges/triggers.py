@@ -1,0 +1,98 @@
+"""Triggers: who may make one, and with whose rights its body runs.
+
+Promises: a body does what the trigger's owner may at the moment when it fires, whoever's statement that is. Nothing
+temporary of that session takes the place of what the body names.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...access.native import native_names
+from ...access.principal import RolePrincipal
+from ...access.rights import Right, TableRight
+from ...access.roles import RELATION
+from ...catalog.triggers import TRIGGER, Trigger, kept_name
+from ...errors import NotSupportedError, ProgrammingError
+from ...parser.classify import StatementKind
+from ...parser.dml import parse_change
+from ...parser.statement import Statement
+from ...parser.triggers import TriggerParts, parse_trigger, trigger_and_table
+from ...storage import duck
+from .checker import Checker
+from .object_checks import Judge
+from .refusals import denied
+from .uses import Uses, unreadable, uses_of_change, uses_of_merge
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_TEMPORARY = """
+    SELECT sequence_name FROM system.main.duckdb_sequences() WHERE temporary
+    UNION ALL SELECT type_name FROM system.main.duckdb_types() WHERE database_name = 'temp' AND NOT internal
+"""
+
+
+def define_trigger(checker: Checker, statement: Statement) -> None:
+    """CREATE TRIGGER and DROP TRIGGER: for the owner of the table, who may do what the body does."""
+    found = trigger_and_table(statement.text)
+    if found is None:
+        raise unreadable()
+    name, table = found
+    judge = checker.judge
+    judge.owner(RELATION, table, must_exist=True)
+    if statement.kind is StatementKind.DROP:
+        return
+    parts = parse_trigger(statement.text)
+    if parts is None:
+        raise unreadable()
+    target = None if judge.is_temporary(table) else judge.target(RELATION, table)
+    if target is None:
+        # DuckDB would fire it, and nobody could ask then whether its owner still may.
+        raise denied("must be superuser to manage triggers on temporary tables or in other databases")
+    judge.require(Right.DEFINE)
+    if statement.or_replace:  # Its owner stays, whose rights the new body would have.
+        judge.owner(TRIGGER, (target[1], kept_name(name, target[2])), is_made=True)
+    judge.check_lasting(_uses(checker.connection, parts))
+
+
+def check_may_fire(context: Context, trigger: Trigger) -> None:
+    """Raise errors.Error unless the body of a trigger may run in a session now."""
+    _check_hides_nothing(context, trigger)
+    gateway = context.gateway
+    catalog = gateway.catalog
+    owner = catalog.access.owners.get(trigger.definition.key, "")
+    if not owner or catalog.access.is_superuser(owner):
+        return
+    text = f"\0{trigger.definition.sql}"  # As no statement begins.
+    principal = RolePrincipal(catalog.access, owner)
+    if gateway.permissions.knows(principal.identity, text, catalog.version):
+        return
+    with gateway.asking(about_rows=False) as connection:
+        judge = Judge(gateway, connection, native_names(), principal, lambda _: Right.MONITOR, lends=True)
+        try:
+            judge.check_relation(trigger.table[1:], TableRight.SELECT)
+            judge.check(_uses(connection, trigger.parts))
+        except ProgrammingError as error:
+            error.detail = f'A trigger runs with the privileges of its owner, "{owner}".'
+            raise
+    gateway.permissions.learn(principal.identity, text, catalog.version)
+
+
+def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
+    """What a body uses besides the rows of the change that fires it."""
+    body = parts.body_over("SELECT 1", "SELECT 1")
+    merged = parse_change(body) if Statement(body).kind is StatementKind.MERGE else None
+    return uses_of_change(connection, body) if merged is None else uses_of_merge(connection, merged)
+
+
+def _check_hides_nothing(context: Context, trigger: Trigger) -> None:
+    if not context.has_own_state and not context.temporaries:
+        return
+    own = {*context.temporaries, *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY))}
+    hidden = {name.lower() for name in own} & {name for _, _, name in trigger.definition.needs}
+    if hidden:
+        raise NotSupportedError(
+            f'a temporary object hides "{min(hidden)}", which a trigger uses',
+            hint="Drop or rename the temporary object.",
+        )

@@ -1,0 +1,207 @@
+"""Which queries have an answer that is decided by their text, parameters and settings, and by the rows of tables.
+
+Promises: only what is known passes. DuckDB's own parser tells what a text is made of, and each part must be on a list
+here; so must those of the views, macros and generated columns that it uses. What is said of a text holds for all that
+differ from it in literals only.
+Leaves to others: what a session has of its own, such as temporary tables (`result_cache.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any
+
+from ...catalog.model import Catalog, Definition, Table
+from ...gateway.home import HOME
+from ...gateway.shards.definitions import generated_of
+from ...lazy import dataclass
+from ...parser.bodies import bodies
+from ...parser.determinism import GENERATORS, STEADY_FUNCTIONS
+from ...parser.duckdb_tree import name_in, parts_of
+from ...parser.names import folded
+from ...storage import duck
+
+_EXPRESSIONS = frozenset(
+    {
+        *("BETWEEN", "CASE", "CAST", "COLLATE", "COLUMN_REF", "COMPARISON", "CONJUNCTION", "CONSTANT"),
+        *("FUNCTION", "LAMBDA", "OPERATOR", "PARAMETER", "POSITIONAL_REFERENCE", "STAR", "SUBQUERY", "TYPE"),
+        "WINDOW",
+    }
+)
+_OTHER_PARTS = frozenset(
+    {
+        *("SELECT_NODE", "SET_OPERATION_NODE", "RECURSIVE_CTE_NODE"),
+        *("BASE_TABLE", "EMPTY", "EXPRESSION_LIST", "JOIN", "PIVOT", "SUBQUERY", "TABLE_FUNCTION"),
+        *(
+            "DISTINCT_MODIFIER",
+            "LIMIT_MODIFIER",
+            "ORDER_MODIFIER",
+            "ASCENDING",
+            "DESCENDING",
+            "ORDER_DEFAULT",
+        ),
+    }
+)
+_NO_COLUMN = re.compile(
+    r"current_(?:catalog|database|date|role|schema|time|timestamp|user)|(?:session_)?user|localtime(?:stamp)?|rowid"
+)
+"""Words that the parser takes for columns, and that need not be any. A checkpoint gives rows other numbers."""
+_ZONED_TIME = re.compile(r"(?i)\btimetz\b|\btime with time zone\b")
+"""A time without a day gets the offset that its zone has today."""
+_OPERATOR = re.compile(r"\W+(?:__postfix)?")
+
+
+@dataclass(frozen=True, slots=True)
+class Reads:
+    """What a query depends on.
+
+    names: of its tables and views, folded. parameters: their names or numbers, folded. why_not: if its answer cannot be
+    kept.
+    """
+
+    tables: tuple[Table, ...] = ()
+    names: frozenset[str] = frozenset()
+    parameters: frozenset[str] = frozenset()
+    why_not: str = ""
+
+
+class _UnknownError(Exception):
+    """A part is on no list."""
+
+
+def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_foreign: bool) -> Reads:
+    """Those of a statement. has_foreign: whether other databases may be attached. Raises errors.Error."""
+    walk = _Walk(connection, catalog, has_foreign)
+    try:
+        walk.text(sql, "main")
+        for known in catalog.definitions:
+            # DuckDB's own macros, and plans, call functions that the text does not name.
+            if known.kind == "MACRO" and _is_steady(known.key[2]):
+                walk.definition(known)
+    except _UnknownError as unknown:
+        return Reads(why_not=str(unknown))
+    except RecursionError:
+        return Reads(why_not="it is too deeply nested")
+    if not walk.tables:
+        return Reads(why_not="it reads no table")
+    return Reads(tuple(walk.tables.values()), frozenset(walk.names), frozenset(walk.parameters))
+
+
+def _is_steady(function: str) -> bool:
+    return function in STEADY_FUNCTIONS or _OPERATOR.fullmatch(function) is not None
+
+
+class _Walk:
+    """Through a text and all that it uses. Its methods raise _UnknownError."""
+
+    def __init__(self, connection: duck.Connection, catalog: Catalog, has_foreign: bool) -> None:
+        self.tables: dict[tuple[str, str], Table] = {}
+        self.names: set[str] = set()
+        self.parameters: set[str] = set()
+        self._connection = connection
+        self._catalog = catalog
+        self._has_foreign = has_foreign
+        self._seen: set[tuple[str, str, str]] = set()
+
+    def text(self, sql: str, schema: str) -> None:
+        """schema: where its names are looked for, besides `main`."""
+        tree = json.loads(
+            duck.rows(self._connection, "SELECT system.main.json_serialize_sql($1)", [sql])[0][0]
+        )
+        if tree["error"] or len(tree["statements"]) != 1:
+            raise _UnknownError("it is not a plain query")
+        self._part(tree["statements"][0], frozenset(), sql.encode(), schema)
+
+    def definition(self, known: Definition) -> None:
+        """A view or a macro."""
+        if known.key in self._seen:
+            return
+        self._seen.add(known.key)
+        found = bodies(known.kind, known.sql)
+        if not found:
+            raise _UnknownError(f"it uses {known.name}")
+        for body in found:
+            sql = known.sql[body.start : body.end]
+            self.text(
+                sql if body.is_query else f"SELECT {sql}", known.key[1] if known.kind == "VIEW" else "main"
+            )
+
+    def _part(self, part: Any, ctes: frozenset[str], text: bytes, schema: str) -> None:
+        if isinstance(part, list):
+            for item in part:
+                self._part(item, ctes, text, schema)
+        if not isinstance(part, dict):
+            return
+        kind = part.get("type")
+        if part.get("sample"):
+            raise _UnknownError("it takes a sample")
+        if "class" in part:
+            self._expression(part, schema)
+        elif (isinstance(kind, str) and kind not in _OTHER_PARTS) or part.get("at_clause"):
+            raise _UnknownError("it is not a plain query")
+        elif kind == "BASE_TABLE":
+            if b"'" in text[part["query_location"] :][: part["query_location_length"]]:
+                raise _UnknownError("it references a table or file by a string")
+            name = tuple(map(folded, name_in(part)))
+            if len(name) > 1 or name[0] not in ctes:
+                self._relation(name, schema)
+        elif kind == "TABLE_FUNCTION":
+            part = part["function"]
+            self._call(part, schema, is_source=True)
+        for _, inner, seen in parts_of(part, ctes):
+            self._part(inner, seen, text, schema)
+
+    def _expression(self, part: dict[str, Any], schema: str) -> None:
+        kind = part["class"]
+        if kind not in _EXPRESSIONS:
+            raise _UnknownError("it is not a plain query")
+        if kind in ("FUNCTION", "WINDOW"):
+            self._call(part, schema, is_source=False)
+        elif kind == "PARAMETER":
+            self.parameters.add(folded(part["identifier"]))
+        elif kind == "COLUMN_REF" and _NO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
+            raise _UnknownError(f"it references {word}")
+        elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):
+            raise _UnknownError("it uses TIME WITH TIME ZONE")
+
+    def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
+        *before, name = tuple(map(folded, name_in(part))) or ("",)
+        kind = "MACRO TABLE" if is_source else "MACRO"
+        # Those of all schemas: what stands before the name may be its first argument.
+        macros = [known for known in self._catalog.definitions if (known.kind, known.key[2]) == (kind, name)]
+        for macro in macros:
+            self.definition(macro)
+        if any(macro.key[1] in _schemas(before, schema) for macro in macros):
+            return
+        may_be_foreign = self._has_foreign and before not in ([], ["main"], ["system", "main"])
+        if may_be_foreign or not (name in GENERATORS if is_source else _is_steady(name)):
+            raise _UnknownError(f"it calls {name}")
+
+    def _relation(self, name: tuple[str, ...], schema: str) -> None:
+        catalog = self._catalog
+        keys = [(one, name[-1]) for one in _schemas(list(name[:-1]), schema)]
+        views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
+        tables = [table for key in keys if (table := catalog.table(*key)) is not None]
+        if any(key in catalog.grouped for key in keys):
+            raise _UnknownError(f"{name[-1]} is a distributed table")
+        if not views and not tables:
+            raise _UnknownError(f"{'.'.join(name)} is not a table or view in this database")
+        self.names.add(name[-1])
+        for view in views:
+            self.definition(view)
+        for table in tables:
+            if table.key in self.tables:
+                continue
+            self.tables[table.key] = table
+            if any(_ZONED_TIME.search(column.type) for column in table.columns):
+                raise _UnknownError(f"{table.name} has a TIME WITH TIME ZONE column")
+            for expression in generated_of(self._connection, table):
+                self.text(f"SELECT {expression}", table.key[0])
+
+
+def _schemas(before: list[str], schema: str) -> set[str]:
+    """The schemas of this database that a name may mean. before: its parts but the last. schema: that of its text."""
+    if before[:1] == [HOME]:
+        return {".".join(before[1:])} if before[1:] else {"main", HOME}
+    return {".".join(before)} if before else {schema, "main"}

@@ -1,0 +1,76 @@
+"""Queries that name few rows of a large table by a key or an index: these read only the key maps' candidates."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...catalog.model import Table
+from ...gateway.composed import Composed, in_statement, numbered_from
+from ...gateway.results.result import Result
+from ...lazy import regex
+from ...parser.filtered_tables import FilteredTable, filtered_tables
+from ...parser.fingerprint import number_parameters
+from ...transactions.key_lookups import find_candidates
+from ...types import Parameters, quote_identifier
+from ..context import Context
+
+_WHERE = regex(r"(?i)\bwhere\b")
+_SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)?(?:"([^"]*)"|(\w++))(?!\.)')
+"""This finds the schemas and tables that are worth lexing a query for."""
+
+
+def run_narrowed(
+    context: Context, sql: str, parameters: Parameters, shard: int | None, run: Callable[[str], Result]
+) -> Result | None:
+    """Run a query over candidates, or return None if no key map helps. Raises errors.Error.
+
+    shard: the only one that it reads, or None. run: starts a text, on a snapshot that it takes or that is held.
+    """
+    if context.connections.snapshots.overlay is not None or not _may_help(context, sql, shard):
+        return None
+    stores = list(context.gateway.transactions.stores.values())
+    epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)
+    pieces, position = list[tuple[str, int | None]](), 0
+    for one in filtered_tables(text):
+        if rows := _candidates(context, one, parameters, shard):
+            alias = "" if one.has_alias else f" AS {quote_identifier(one.name[-1])}"
+            pieces += [(text[position : one.start], position), (f"({rows}){alias}", None)]
+            position = one.end
+    if not pieces:
+        return None
+    narrowed = Composed((*pieces, (text[position:], position)))
+    with numbered_from(sql), in_statement(narrowed):
+        result = run(narrowed.sql)
+    if all(store.key_maps.is_unchanged(epoch) for store, epoch in zip(stores, epochs, strict=True)):
+        return result
+    result.close()
+    return None
+
+
+def _may_help(context: Context, sql: str, shard: int | None) -> bool:
+    gateway = context.gateway
+    for found in _SCANNED.finditer(sql) if _WHERE.search(sql) else ():
+        table = gateway.catalog.table(found[1] or found[2] or "main", found[3] or found[4] or "")
+        if table is not None and (table.unique_keys or table.indexes):
+            maps = (gateway.transactions.stores[one].key_maps.of(table.key) for one in _shards(table, shard))
+            if any(one is not None and one.is_large() for one in maps):
+                # The query may have to run again, so it must not consume anything.
+                return not context.borrowed and not gateway.sequences.may_draw(sql)
+    return False
+
+
+def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
+    return table.homes if shard is None or table.is_reference else tuple({shard} & {*table.homes})
+
+
+def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
+    """Return a query for the rows of a table that may match, or nothing if it has to be scanned."""
+    transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
+    if table is None or read.name[-1].lower() in context.temporaries:
+        return ""
+    numbers = _shards(table, shard)
+    maps = [transactions.shared.stores[number].key_maps for number in numbers]
+    found = find_candidates(
+        maps, table.key, read.equal, parameters, transactions.deviating, transactions.snapshot_tick
+    )
+    return " UNION ALL ".join(one.query for one in found)

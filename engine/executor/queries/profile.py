@@ -1,0 +1,206 @@
+"""Who did how much: DuckDB's profile of a plan over attached shards, read as the cost of each fragment on each shard.
+
+DuckDB runs such a plan as one query. In its tree of operators each branch of a union that reads one shard is that
+shard's part of a fragment; what stands above the branches is the merge.
+Promises: every operator's time is counted once. A branch is given to the fragment that reads the same tables; where
+several fragments do, DuckDB's profile does not tell them apart, and they are counted together.
+Leaves to others: what is printed (`planner/explain.py`), counting where fragments are streamed
+(`monitoring/recorder.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from ...gateway.results.result import Result
+from ...gateway.shards.names import shard_table, table_key_of
+from ...lazy import dataclass
+from ...planner.costs import Cost, Costs, Scans, TableScan, total_scans
+from ...planner.plan import Fragment, Plan, TableSlot
+from ...storage import duck
+from ...types import Column, Parameters
+
+_NO_COST = Cost(0, 0.0, 0, 0)
+
+
+def run_profiled(connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
+    """Run a query, throw its rows away, and return DuckDB's profile as one value. Raises errors.Error.
+
+    DuckDB profiles this one statement; the connection's settings stay as they are.
+    """
+    rows = duck.rows(connection, f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters)
+    return Result([Column("profile", "JSON")], "EXPLAIN", rows=[rows[0][1:]])
+
+
+def operators_in(profile: Result) -> list[dict[str, Any]]:
+    """Return the tree of operators in a result of `run_profiled`."""
+    operators: list[dict[str, Any]] = json.loads(profile.fetchall()[0][0])["operator"]
+    return operators
+
+
+def last_costs(connection: duck.Connection, plan: Plan) -> Costs:
+    """The cost of the parts of a plan that `connection` has just run; its profile must be on."""
+    operators = _last_operators(connection)
+    return costs_of(plan, operators, 0, 0) if operators else Costs(0, 0, 0)
+
+
+def last_scans(connection: duck.Connection) -> Scans | None:
+    """Return what the connection's last statement has scanned, or None if it was not profiled."""
+    operators = _last_operators(connection)
+    return total_scans(_scans(_Operator.of(operators[0]))) if operators else None
+
+
+def _last_operators(connection: duck.Connection) -> list[dict[str, Any]]:
+    return json.loads(duck.guarded(connection.get_profiling_information)).get("operator") or []
+
+
+def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, execution_ms: float) -> Costs:
+    """The cost of a plan's parts. operators: of `operators_in`."""
+    root = _Operator.of(operators[0])
+    while root.kind in ("RESULT_COLLECTOR", "EXPLAIN_ANALYZE") and len(root.children) == 1:
+        root = root.children[0]
+    found = _Attribution(plan)
+    found.walk(root)
+    merge = replace(root.own, work_ms=root.total.work_ms - found.work_ms, scanned=None)
+    return Costs(
+        root.own.rows,
+        planning_ms,
+        execution_ms,
+        found.fragments,
+        found.together,
+        merge,
+        _groups(root),
+        total_scans(_scans(root)),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Operator:
+    """A node of DuckDB's profile. own: its output and its time; total: the time and the scanned rows of its tree.
+
+    tables: what its tree reads, as `_bare` writes names. source: what it scans itself, as DuckDB writes the name.
+    """
+
+    kind: str
+    own: Cost
+    total: Cost
+    tables: frozenset[str]
+    children: tuple[_Operator, ...]
+    source: str
+
+    @classmethod
+    def of(cls, node: dict[str, Any]) -> _Operator:
+        children = tuple(cls.of(child) for child in node.get("children", ()))
+        rows, size, work_ms = (
+            node["intermediate_rows"],
+            node["intermediate_size_bytes"],
+            node["timing"] * 1000,
+        )
+        if node["type"] == "UNION":  # It hands on what its branches give, without counting.
+            rows, size = (
+                sum(child.own.rows for child in children),
+                sum(child.own.bytes or 0 for child in children),
+            )
+        own = Cost(rows, work_ms, size, node.get("rows_scanned", 0))
+        total = own
+        for child in children:
+            total = total.plus(child.total)
+        table = (node.get("extra_info") or {}).get("Table")
+        tables = frozenset((_bare(str(table)),) if table else ()).union(*(child.tables for child in children))
+        return cls(node["type"], own, total, tables, children, str(table or ""))
+
+    def cost(self) -> Cost:
+        """Its output, and what its whole tree did."""
+        return replace(self.own, work_ms=self.total.work_ms, scanned=self.total.scanned)
+
+
+class _Attribution:
+    """Which part of the tree belongs to which fragment and shard."""
+
+    def __init__(self, plan: Plan) -> None:
+        self.fragments: dict[str, dict[int, Cost]] = {}
+        self.together: dict[str, tuple[str, ...]] = {}
+        self.work_ms = 0.0
+        self._all = plan.fragments()
+        self._reads = {
+            (fragment.name, shard): _tables_of(fragment, shard)
+            for fragment in self._all
+            for shard in fragment.shards
+        }
+        for fragment in self._all:
+            self.fragments[fragment.name] = {}
+
+    def walk(self, operator: _Operator) -> None:
+        """Give what is below an operator to the fragments."""
+        if operator.kind == "UNION":
+            for position, branch in enumerate(operator.children):
+                if not self._give(branch, position, len(operator.children)):
+                    self.walk(branch)
+            return
+        alone = [child for child in operator.children if child.tables == operator.tables]
+        if operator.tables and not alone and self._give(operator, 0, 1):
+            return
+        for child in operator.children:
+            self.walk(child)
+
+    def _give(self, operator: _Operator, position: int, branches: int) -> bool:
+        """Count a tree for the fragments that it may be a part of. False if there are none."""
+        owners = list(self._owners(operator, position, branches))
+        if not owners:
+            return False
+        shard = owners[0][1]
+        names = [fragment.name for fragment, number in owners if number == shard]
+        if len(names) > 1:
+            self.together.update(dict.fromkeys(names, tuple(names)))
+        shards = self.fragments[names[0]]
+        shards[shard] = shards.get(shard, _NO_COST).plus(operator.cost())
+        self.work_ms += operator.total.work_ms
+        return True
+
+    def _owners(self, operator: _Operator, position: int, branches: int) -> Iterator[tuple[Fragment, int]]:
+        """The (fragment, shard) pairs whose tables a tree reads: exactly these or, in a union, no others."""
+        pairs = [(fragment, shard) for fragment in self._all for shard in fragment.shards]
+        exact = [pair for pair in pairs if self._reads[pair[0].name, pair[1]] == operator.tables]
+        if exact or branches == 1:
+            return iter(exact if operator.tables else ())
+        if operator.tables:
+            return (pair for pair in pairs if operator.tables < self._reads[pair[0].name, pair[1]])
+        # DuckDB answered the branch from its statistics: no table is read, and only its place says which shard it is.
+        return (
+            (fragment, fragment.shards[position])
+            for fragment in self._all
+            if len(fragment.shards) == branches
+        )
+
+
+def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
+    """Yield each scan of a shard with the key of its table. A filter right above a scan counts as part of it."""
+    scan = operator.children[0] if operator.kind == "FILTER" else operator
+    if scan.source and (key := table_key_of(scan.source)) is not None:
+        yield key, TableScan(scan.own.scanned or 0, operator.own.rows, 1)
+    else:
+        for child in operator.children:
+            yield from _scans(child)
+
+
+def _groups(operator: _Operator) -> int | None:
+    """How many groups a query has made last; None if it may have stopped before it had counted them all."""
+    is_cut = False
+    while len(operator.children) == 1 and not operator.kind.endswith("GROUP_BY"):
+        is_cut = "LIMIT" in operator.kind or (is_cut and operator.kind != "ORDER_BY")
+        operator = operator.children[0]
+    return operator.own.rows if operator.kind.endswith("GROUP_BY") and not is_cut else None
+
+
+def _tables_of(fragment: Fragment, shard: int) -> frozenset[str]:
+    """The tables that a fragment reads on one of its shards."""
+    tables = [piece.table for piece in fragment.pieces if isinstance(piece, TableSlot)]
+    return frozenset(_bare(shard_table(table, shard)) for table in tables)
+
+
+def _bare(name: str) -> str:
+    """A qualified name without the quotes, which DuckDB's profile writes only where they are needed."""
+    return name.replace('"', "")

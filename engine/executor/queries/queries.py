@@ -1,0 +1,577 @@
+"""Queries: from the text by way of its plan to a result that streams."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...admin.system_tables.population import fill_system_tables
+from ...catalog.model import REFERENCE_SHARD, Table
+from ...errors import DataError, Error, IntegrityError, ProgrammingError
+from ...gateway import listing
+from ...gateway.composed import at_position
+from ...gateway.connections.reach import reached
+from ...gateway.described_keys import with_key_marks
+from ...gateway.results.query_start import Always, Opening
+from ...gateway.results.result import Result
+from ...gateway.shards.binding import attached_sql
+from ...parser.isolation import Isolation
+from ...parser.statement import Statement
+from ...planner.tier import Tier
+from ...storage import duck
+from ...storage.returning import Texts
+from ...storage.row_writes import Filters, RowFilter
+from ...storage.settings import without_time
+from ...transactions.failures import MemtablePinnedError
+from ...transactions.transaction import State, Transaction
+from ...types import Parameters
+from ..context import Context
+from ..used_tables import lock_queried
+from .cardinality_feedback import learn_from_run
+from .fragments import is_planned
+from .index_scans import run_narrowed
+from .memory import run_in_room
+from .own_rows import seeing_own
+from .readers import NODES, spread_of
+from .row_numbers import with_rowids
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from ...gateway.connections.overlay import Overlay
+    from ...planner.moving import Moving
+    from ...planner.plan import Plan
+    from ...planner.planner import Planned
+    from .replica_scan import Spread
+
+_BOUND_PLANS = 128
+
+
+def run_query(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Plan a query and start it. Raises errors.Error."""
+    sql = statement.text
+    fill_system_tables(context.gateway, sql)
+    connection = context.connections.gateway
+    listed = listing.listing_sql(context.gateway, sql)
+    if listed is None and not context.temporaries:
+        listed = with_key_marks(context.gateway, context.connections, sql, parameters)
+    if listed is not None:
+        return stream(context, connection, listed, parameters)
+    if not context.gateway.catalog.tables:
+        # Without the planner, which takes long to import.
+        return stream(context, connection, sql, parameters)
+    transaction = context.connections.transactions.explicit
+    text = with_rowids(context, sql)
+    if text is not sql:
+        with at_position(None):
+            return _run_numbered(context, sql, text, parameters)
+    if transaction is not None:
+        return _run_within(context, transaction, sql, parameters)
+    made = plan(context, sql, parameters)
+    _note(context, made, sql)
+    result = _run(context, made, sql, parameters)
+    if not context.gateway.versions.unchanged(made.left_out):
+        # A shard was left out for what it held before a change that the other shards may show already.
+        result.close()
+        result = _run(context, plan_anew(context, sql, parameters, prune=False), sql, parameters)
+    return result
+
+
+def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters) -> Result:
+    """Run a query that names rowid. text: what it is over the committed rows."""
+    from ...planner.gather import over_views
+
+    transactions = context.connections.transactions
+    lock_queried(context, sql)
+    made = over_views(text, context.gateway.catalog.version, "it references rowid")
+    _note(context, made, text)
+    if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
+        transactions.lock_read(_tables_read(context, made, text))
+    if not transactions.writers():
+        return _run_attached(context, made, text, parameters)
+
+    def run() -> Result:
+        own = with_rowids(context, sql)
+        return stream(context, context.connections.gateway, own, parameters)
+
+    return seeing_own(context, sql, run)
+
+
+def _run_within(context: Context, transaction: Transaction, sql: str, parameters: Parameters) -> Result:
+    """Run a query inside a transaction that was begun: no shard is left out for what others see in it."""
+    transactions = context.connections.transactions
+    lock_queried(context, sql)
+    made = _checked(context, transaction, _plan_within(context, sql, parameters), sql, parameters)
+    _note(context, made, sql)
+    if transaction.isolation is Isolation.SERIALIZABLE:
+        transactions.lock_read(_tables_read(context, made, sql))
+    if not transactions.writers() or not _tables_read(context, made, sql):
+        return _run(context, made, sql, parameters)
+    if made.tier is Tier.ROUTE:
+        if _sees_itself(context, made, sql):
+            return _run(context, made, sql, parameters)
+        split = _planned(context, sql, parameters, prune=False, without=Tier.ROUTE).plan
+        made = _checked(context, transaction, split, sql, parameters)
+    return _run_over(context, made, sql, parameters)
+
+
+def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
+    """The plan of a query of a transaction, from the cache where that leaves out no shard."""
+    if not context.connections.transactions.writers():
+        made = plan(context, sql, parameters)
+        if not made.left_out:
+            return made
+    return plan_anew(context, sql, parameters, prune=False)
+
+
+def _checked(
+    context: Context, transaction: Transaction, plan: Plan, sql: str, parameters: Parameters
+) -> Plan:
+    """The plan, or the user's text as it stands where an error of the plan would end the transaction's snapshot."""
+    is_held = transaction.isolation is Isolation.REPEATABLE_READ or context.connections.snapshots.is_held
+    if not is_held or not plan.fragments():
+        return plan
+    # Other nodes call their temporary tables after the columns, so that one plan means the same for all of these.
+    may_be_known = bool(context.client.node) or not context.temporaries
+    if may_be_known and context.bound_plans.get(sql) is plan:
+        return plan
+    with context.binder.given(parameters) as binder:
+        if binder.describe(attached_sql(plan)) is not None:
+            if len(context.bound_plans) >= _BOUND_PLANS:
+                context.bound_plans.clear()
+            context.bound_plans[sql] = plan
+            return plan
+    from ...planner.gather import over_views
+
+    return over_views(sql, plan.catalog_version, "DuckDB does not accept the rewritten query")
+
+
+def _note(context: Context, plan: Plan, sql: str) -> None:
+    """Let monitoring know how a query is run."""
+    execution = context.execution
+    execution.plan, execution.tier, execution.shards = plan, plan.tier, shards_read(context, plan, sql)
+    execution.planning_s = time.time() - execution.started_at
+
+
+def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, int]]:
+    """(table, shard of the database) for all that a plan may read, by way of views and macros, too."""
+    routes = [(route.table, route.shards) for route in plan.routes]
+    if _reads_beyond_routes(context, plan, sql):
+        catalog = context.gateway.catalog
+        tables = catalog.ready_tables()
+        routes = [
+            (table, tuple(range(table.strategy.shard_count)))
+            for table in (tables if context.has_own_state else reached(sql, catalog, tables))
+        ]
+    return [
+        (table, table.placements[0 if table.is_reference else shard])
+        for table, shards in routes
+        for shard in shards
+    ]
+
+
+def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
+    is_over_views = plan.tier is Tier.GATHER and not plan.routes
+    may_call = plan.tier is not Tier.ROUTE and (context.has_own_state or context.gateway.calls_macro(sql))
+    return is_over_views or plan.reads_more or may_call
+
+
+def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
+    """Return the rows that a plan may read, or None if it has to flush all writes and wait for that."""
+    if not context.connections.snapshots.may_overlay:
+        return None
+    if _reads_beyond_routes(context, plan, sql):
+        return [RowFilter(key, {}) for key in {table.key for table, _ in _tables_read(context, plan, sql)}]
+    return [one.bind(parameters) for one in plan.filters]
+
+
+def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:
+    """The shards of the database that a plan may read."""
+    return {shard for _, shard in _tables_read(context, plan, sql)}
+
+
+def _sees_itself(context: Context, plan: Plan, sql: str) -> bool:
+    """Whether one shard can answer a query with all that the transaction has written."""
+    written = set(context.connections.transactions.writers())
+    return not written & (shards_read(context, plan, sql) - {plan.shard})
+
+
+def _run_over(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+    """Run a query that may read several shards, of which the transaction has written some."""
+    snapshots = context.connections.snapshots
+    shards = shards_read(context, plan, sql)
+    try:
+        with at_position(None):
+            return _start_over(context, shards, lambda overlay: overlay.bind(plan, sql, parameters), plan)
+    except (ProgrammingError, DataError, IntegrityError) as error:
+        if snapshots.is_held:
+            raise _as_judged(context, sql, parameters, error) from None
+        try:
+            return _start_over(
+                context, shards, lambda overlay: overlay.over_views(sql, parameters), None, sql
+            )
+        except Error as again:
+            # A writer whose transaction the first error has ended says no more than that.
+            raise (error if again.sqlstate == "25P02" else again) from None
+
+
+def _start_over(
+    context: Context,
+    shards: set[int],
+    bind: Callable[[Overlay], tuple[str, Parameters]],
+    plan: Plan | None,
+    text: str = "",
+) -> Result:
+    """Start what `bind` makes of a query, on what the transaction sees. text: the user's, if that is what runs."""
+    transactions = context.connections.transactions
+    connection = context.connections.gateway
+    overlay = transactions.overlay(
+        context.gateway, has_own_names=context.has_own_state, is_collated=context.collations.has
+    )
+
+    def close() -> None:
+        overlay.close()
+        context.connections.snapshots.end_reading(connection)
+
+    openings: list[Opening] = []
+
+    def run() -> None:
+        openings.append(_opening(context, connection, *bind(overlay), plan=plan))
+        openings[-1].run()
+
+    def give_up() -> None:
+        for opening in openings:
+            opening.give_up()
+
+    try:
+        context.connections.snapshots.read_together(shards, run, give_up=give_up)
+    except BaseException:
+        give_up()
+        close()
+        raise
+    return openings[-1].result(text=text, on_close=close)
+
+
+def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a statement of a shape that is known to need one shard only; None if it is not known."""
+    if is_planned(context, sql):
+        return None
+    route = _known_route(context, sql, parameters)
+    transaction = context.connections.transactions.explicit
+    if route is not None and transaction is not None:
+        if not _may_route(transaction):
+            return None
+        lock_queried(context, sql)  # The table may change until it is locked.
+        route = _known_route(context, sql, parameters)
+    try:
+        if route is None:
+            return _run_by_unique_key(context, sql, parameters)
+        return _run_on(context, *route, sql, parameters)
+    except MemtablePinnedError:
+        return None
+
+
+def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """The same for one that names its rows by a unique key, if one shard has them all."""
+    transactions, catalog = context.connections.transactions, context.gateway.catalog
+    if not catalog.tables or not context.plans_are_shared:
+        return None
+    named = context.plans.by_unique_key(sql, parameters, catalog.version)
+    if named is None or transactions.keys.work is not None:
+        return None
+    if (transaction := transactions.explicit) is not None:
+        # A key map has neither the transaction's own rows, nor those that only an older snapshot shows.
+        if (
+            transaction.has_written
+            or not _may_route(transaction)
+            or not transaction.isolation.sees_anew
+            or transactions.snapshots.is_held
+        ):
+            return None
+        lock_queried(context, sql)
+    from ...gateway.constraints.locator import locate  # Late: few tables have such keys.
+
+    located = locate(context.gateway, *named)
+    if located is None or len(located.shards) > 1:
+        return None
+    shard = named[0].placements[min(located.shards, default=0)]
+    result = _run_on(context, shard, [RowFilter(named[0].key, {})], sql, parameters)
+    if located.still_holds():
+        return result
+    result.close()
+    return None
+
+
+def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters) -> Result:
+    execution = context.execution
+    execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
+    start = partial(_start_on, context, shard, filters, parameters)
+    narrowed = run_narrowed(context, sql, parameters, shard, start)
+    return start(sql) if narrowed is None else narrowed
+
+
+def _start_on(context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str) -> Result:
+    snapshots = context.connections.snapshots
+    connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
+    parsed = None if parameters is None else context.parsed.statement(connection, sql)
+    asks = isinstance(context.wants_arrow, Always | Texts) or hash(sql) in context.rerun_for_arrow
+    wants = context.wants_arrow if asks else None
+    opening = Opening(connection, sql, parameters, parsed, wants)
+    opening.run(is_quick=True)
+    return opening.result(text=sql)
+
+
+def _may_route(transaction: Transaction) -> bool:
+    """Whether a query of one shard needs nothing in this transaction but that shard."""
+    if transaction.state is not State.ACTIVE or transaction.failure is not None:
+        return False  # Only its end is taken.
+    if transaction.isolation is Isolation.SERIALIZABLE:
+        return False
+    reference = transaction.writers.get(REFERENCE_SHARD)
+    return reference is None or not reference.changed
+
+
+def known_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
+    """The shard to which a statement of this shape goes, if that is known."""
+    route = _known_route(context, sql, parameters)
+    return None if route is None else route[0]
+
+
+def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
+    catalog = context.gateway.catalog
+    if not catalog.tables or not context.plans_are_shared:
+        return None
+    return context.plans.route(sql, parameters, catalog.version)
+
+
+def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
+    """Under what the plan of a query is kept for all sessions; None if it is this session's own."""
+    from ...planner.cache import plan_key
+
+    key = plan_key(sql, parameters) if context.plans_are_shared else None
+    if key is not None and context.gateway.settings_version:
+        # A plan has types in it, which `integer_division` decides on, for one.
+        deviating = context.connections.deviating(context.gateway.settings_version)
+        key += "".join(f"\0{name}={value}" for name, value in without_time(deviating))
+    return key
+
+
+def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
+    """The plan of a query, from the cache if it is known there."""
+    key = cache_key(context, sql, parameters)
+    known = None if key is None else context.plans.plan(key, parameters, context.gateway.catalog.version)
+    if known is not None and context.gateway.versions.unchanged(known.left_out):
+        context.execution.was_known = True
+        return known
+    planned = _planned(context, sql, parameters)
+    if key is not None and not planned.plan.provisional:
+        context.plans.keep_plan(key, parameters, planned)
+    return planned.plan
+
+
+def plan_anew(context: Context, sql: str, parameters: Parameters, *, prune: bool = True) -> Plan:
+    """Plan a query whatever the cache holds.
+
+    prune: whether shards are left out because of their statistics. Such a plan holds while those do not change.
+    """
+    return _planned(context, sql, parameters, prune=prune).plan
+
+
+def _planned(
+    context: Context, sql: str, parameters: Parameters, *, prune: bool = True, without: Tier | None = None
+) -> Planned:
+    """Plan a query and keep its shape for the next one. without: a tier that must not be used."""
+    from ...planner.gather import over_views
+    from ...planner.planner import Planned, plan_query
+
+    if is_planned(context, sql):
+        version = context.gateway.catalog.version
+        return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
+    allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
+    if context.has_own_macros or context.gateway.calls_macro(sql):
+        # A shard does not know the session's own, and has only its own rows to give to others.
+        allow -= {Tier.ROUTE}
+    allow -= {without}
+    gateway = context.gateway
+    statistics = gateway.statistics if prune else None
+    with context.binder.given(parameters) as binder:
+        planned = plan_query(sql, parameters, gateway.catalog, binder, allow, _moving(context), statistics)
+        planned = binder.noted(planned)
+    if planned.shape is not None and context.plans_are_shared:
+        context.plans.keep(sql, planned.shape)
+    return planned
+
+
+def _moving(context: Context) -> Moving | None:
+    """What the planner must know when the rows of shards cost something to move; None if they do not."""
+    from ...planner.moving import JoinStrategy, Moving
+
+    if context.binding not in ("streamed", NODES):
+        if not context.connections.transactions.writers():
+            return None
+        # What leaves a writer is copied.
+        return Moving(context.gateway.statistics, context.collations.has, frozenset({JoinStrategy.GATHER}))
+    allowed = frozenset(JoinStrategy) if context.allowed_joins is None else context.allowed_joins
+    return Moving(context.gateway.statistics, context.collations.has, allowed)
+
+
+def shared_plan(
+    context: Context, plan: Plan, sql: str, parameters: Parameters
+) -> tuple[Plan, Spread | None, str | None]:
+    """As `spread_of`, for a plan of this statement."""
+
+    def split() -> Plan:
+        before, context.binding = context.binding, NODES
+        try:
+            return plan_anew(context, sql, parameters, prune=False)
+        finally:
+            context.binding = before
+
+    return spread_of(context, plan, lambda found: shards_read(context, found, sql), split)
+
+
+def stream(context: Context, connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
+    """Start a query on a connection, whose rows then wait there."""
+    context.connections.watch(connection)
+    opening = _opening(context, connection, sql, parameters)
+    opening.run()
+    return opening.result(text=sql)
+
+
+def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+    if plan.tier is Tier.LOCAL and not _tables_read(context, plan, sql):
+        return stream(context, context.connections.gateway, sql, parameters)
+    snapshots = context.connections.snapshots
+    if snapshots.is_held and snapshots.overlay is not None:
+        snapshots.overlay.show(sql)
+        return _run_over_views(context, sql, parameters)
+    filters = _filters(context, plan, sql, parameters)
+    try:
+        if plan.tier is Tier.ROUTE and plan.shard is not None:
+            start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters, filters=filters)
+            narrowed = run_narrowed(context, sql, parameters, plan.shard, start)
+            return start(sql) if narrowed is None else narrowed
+        start = partial(_run_over_views, context, parameters=parameters, filters=filters)
+        if (narrowed := run_narrowed(context, sql, parameters, None, start)) is not None:
+            return narrowed
+        with at_position(None):
+            plan, spread, _ = shared_plan(context, plan, sql, parameters)
+            if spread is None and (context.binding != "streamed" or not plan.fragments()):
+                return run_in_room(
+                    context,
+                    plan,
+                    sql,
+                    parameters,
+                    lambda: learn_from_run(
+                        context, plan, _run_attached(context, plan, sql, parameters, filters)
+                    ),
+                )
+            from . import streamed_binding
+
+            result = streamed_binding.start(
+                context.connections,
+                plan,
+                parameters,
+                context.collations.has,
+                shards_read(context, plan, sql),
+                context.wants_arrow,
+                spread,
+            )
+            return learn_from_run(context, plan, result)
+    except MemtablePinnedError:
+        return _run_overlaid(context, shards_read(context, plan, sql), sql, parameters, filters)
+    except (ProgrammingError, DataError, IntegrityError) as error:
+        if plan.tier is Tier.ROUTE and not isinstance(error, ProgrammingError):
+            raise
+        return _as_written(context, sql, parameters, error)
+
+
+def _run_overlaid(
+    context: Context, shards: set[int], sql: str, parameters: Parameters, filters: Filters
+) -> Result:
+    """Run the user's own text over views that include the writes which a checkpoint holds back."""
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    context.execution.measure = None  # Another text runs than the plan's.
+    opening = _opening(context, connection, sql, parameters)
+    snapshots.read_overlaid(shards, filters, opening.run)
+    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+
+
+def _run_attached(
+    context: Context, plan: Plan, sql: str, parameters: Parameters, filters: Filters = None
+) -> Result:
+    """Run a plan as one query of the gateway's DuckDB, to which the shards are attached."""
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    context.connections.watch(connection)
+    is_measured = context.gateway.monitor.slow_queries.was_slow(context.execution.statement)
+    context.connections.keep_profile(is_wanted=is_measured)
+    if is_measured:
+        from .profile import last_costs  # Late: few are.
+
+        context.execution.measure = partial(last_costs, connection, plan)
+    merged = attached_sql(plan) if plan.merge else sql
+    parsed = context.parsed.statement(connection, merged)
+    opening = _opening(context, connection, merged, parameters, parsed, plan)
+    snapshots.read_together(
+        shards_read(context, plan, sql), opening.run, give_up=opening.give_up, filters=filters
+    )
+    return opening.result(on_close=partial(snapshots.end_reading, connection))
+
+
+def _run_on_shard(
+    context: Context, plan: Plan, shard: int, sql: str, parameters: Parameters, filters: Filters
+) -> Result:
+    """Run the user's own text on one shard."""
+    connection = context.connections.snapshots.on_shard(shard, filters)
+    if len(shards_read(context, plan, sql)) < 2:
+        return stream(context, connection, sql, parameters)
+    # Reference tables are in a file of their own.
+    snapshots = context.connections.snapshots
+    opening = _opening(context, connection, sql, parameters)
+    snapshots.read_together(
+        {shard}, opening.run, connection=connection, give_up=opening.give_up, filters=filters
+    )
+    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+
+
+def _opening(
+    context: Context,
+    connection: duck.Connection,
+    sql: str,
+    parameters: Parameters,
+    parsed: duck.Statement | None = None,
+    plan: Plan | None = None,
+) -> Opening:
+    """A query that this session is about to run. plan: whose names the columns get."""
+    names = None if plan is None else plan.names
+    return Opening(connection, sql, parameters, parsed, context.wants_arrow, names)
+
+
+def _as_written(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:
+    """DuckDB judges the user's own text: either it runs as it stands, or the message and the position are right."""
+    snapshots = context.connections.snapshots
+    if snapshots.is_held:
+        raise _as_judged(context, sql, parameters, error) from None
+    snapshots.end_reading()
+    context.execution.measure = None  # Another text runs than the plan's.
+    return _run_over_views(context, sql, parameters)
+
+
+def _run_over_views(context: Context, sql: str, parameters: Parameters, filters: Filters = None) -> Result:
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    numbers = list(context.gateway.transactions.stores)
+    opening = _opening(context, connection, sql, parameters)
+    snapshots.read_together(numbers, opening.run, give_up=opening.give_up, filters=filters)
+    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+
+
+def _as_judged(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:
+    """What DuckDB says of the user's own text, where `error` has ended the transaction in which that would run."""
+    with context.connections.reader(None) as connection:
+        try:
+            duck.rows(connection, f"DESCRIBE {sql}", parameters)
+        except Error as judged:
+            # A temporary table that this transaction has made is known to nobody else.
+            return error if judged.sqlstate == "42P01" != error.sqlstate else judged
+    return error

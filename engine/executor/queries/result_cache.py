@@ -1,0 +1,276 @@
+"""Queries that are answered from the result cache, and those whose answers go into it.
+
+An answer is kept with how often each shard that it depends on had been changed *before* its query began. While these
+numbers, the definitions and the settings are the same, no commit has come since, and the query would read the same
+rows. So nobody who writes needs to know of the cache.
+Promises: an answer from here is one that running the query now could give, in the same form.
+Leaves to others: whether the client may, and whether this node is far enough for it: both are asked before
+(`dispatch/pipeline.py`); which texts can be kept (`cacheable.py`).
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+import weakref
+from collections.abc import Callable, Hashable, Mapping
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from functools import partial
+from uuid import UUID
+
+from ...catalog.model import REFERENCE_SHARD
+from ...errors import Error, QueryCanceledError
+from ...gateway.gateway import Gateway
+from ...gateway.results.answers import Answer, Copy
+from ...gateway.results.cache import Entry, Key, ResultCache
+from ...gateway.results.query_start import Always, WantsArrow
+from ...gateway.results.result import Result
+from ...gateway.results.row_source import BATCH_ROWS
+from ...lazy import dataclass
+from ...parser.fingerprint import LONGEST_TEXT, lately
+from ...parser.names import folded
+from ...parser.statement import Statement
+from ...storage import duck, settings
+from ...transactions.transaction import State
+from ...types import Parameters
+from ..context import Context
+from ..used_tables import lock_queried
+from .cacheable import Reads, reads_of
+from .queries import known_shard
+
+_MAY_BE_QUERY = re.compile(r"(?i)\s*(?:select|with|from|table|values|pivot|unpivot|\(|--|/\*)")
+_PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
+"""Types of parameters whose `repr` tells all of a value. Their subclasses need not."""
+_SHAPES = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class _Asked:
+    """A query whose answer may be kept. query: as in a `Key`. definitions, settings: how often these had changed."""
+
+    query: str
+    reads: Reads
+    definitions: Hashable
+    settings: int
+
+
+class _Known:
+    """What was found out for all sessions of a database. reads: by version of the catalog and shape of the text."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self.reads: dict[tuple[int, bool, str], Reads] = {}
+        self.settings: weakref.WeakKeyDictionary[Context, tuple[int, str]] = weakref.WeakKeyDictionary()
+
+
+def run_cached(
+    context: Context,
+    cache: ResultCache,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[], Result],
+) -> Result:
+    """The result of any statement, from the cache if it is there. run: runs it. Raises errors.Error."""
+    if _MAY_BE_QUERY.match(statement.written) is None:
+        return run()
+    asked = _asked(context, statement.written, parameters)
+    if isinstance(asked, str):
+        cache.count("bypass")
+        return run()
+    gateway, wants = context.gateway, context.wants_arrow
+    key = Key(asked.query, _form(wants))
+    known = cache.get(key, asked.definitions)
+    if (
+        known is not None
+        and known.answer is not None
+        and _holds(gateway, known)
+        and known.answer.suits(wants)
+    ):
+        lock_queried(context, statement.written)
+        cache.count("hit")
+        context.execution.was_known = True
+        return known.answer.result()
+    cache.count("miss")
+    homes = {home for table in asked.reads.tables for home in table.homes}
+    before = {home: gateway.versions.changes(home) for home in homes}
+    context.execution.plan = None  # Another query of the same statement may have left its own.
+    result = run()
+    needed = _needed(context, statement.written, parameters, homes)
+    shards = tuple((home, changes) for home in needed if (changes := before[home]) is not None)
+    if len(shards) < len(needed) or gateway.settings_changes.count != asked.settings:
+        return result
+    if _definitions(gateway) != asked.definitions or not result.streaming:
+        return result
+    put = partial(cache.put, key, asked.definitions)
+    was_taken = known is not None and known.is_taken
+    copy = Copy(
+        result,
+        wants,
+        cache.most_bytes,
+        keep=lambda answer: put(Entry(answer, shards, is_taken=was_taken)),
+        taken=lambda: put(Entry(None, is_taken=True)) if known is None or not known.is_large else None,
+    )
+    if not copy.is_whole:
+        return result
+    result.copy_to(copy)
+    if not was_taken:
+        return result
+    # Its reader will not pass the rows through the copy: they are read for it.
+    if (answer := _read_ahead(result, copy)) is not None:
+        return answer.result()
+    put(Entry(None, is_large=True))
+    return run()
+
+
+def told(context: Context, cache: ResultCache, sql: str, parameters: Parameters) -> str:
+    """What the cache would do for a query now, for EXPLAIN. Raises errors.Error."""
+    asked = _asked(context, sql, parameters)
+    if isinstance(asked, str):
+        return f"bypass ({asked})"
+    kept = [one for one in cache.in_any_form(asked.query, asked.definitions) if one.answer is not None]
+    if any(_holds(context.gateway, one) for one in kept):
+        return "hit"
+    return "miss (a shard has changed)" if kept else "miss"
+
+
+def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
+    """A query as the cache knows it, or why it has nothing to do with it. Raises errors.Error."""
+    gateway = context.gateway
+    if why_not := _why_not_now(context):
+        return why_not
+    definitions, changes = _definitions(gateway), gateway.settings_changes.count
+    if definitions is None or changes is None:
+        return "a schema or settings change is in progress"
+    values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
+    if not isinstance(parameters, Mapping | list | tuple | None):
+        values = None
+    if values is None:
+        return "a parameter has a type that cannot be compared"
+    sql = sql.strip(" \t\r\n").removesuffix(";")
+    if len(sql) + len(values) > LONGEST_TEXT:
+        return "it is too long"
+    reads = _reads(context, sql, definitions)
+    if reads.why_not:
+        return reads.why_not
+    given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
+    if not reads.parameters <= {folded(str(name)) for name in given}:
+        return "a parameter has no value and may refer to a variable"
+    if not context.temporaries.isdisjoint(reads.names):
+        return "it may read a temporary table"
+    return _Asked(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
+
+
+def _why_not_now(context: Context) -> str:
+    """Why a session may see something else than others do, or must run its queries."""
+    transaction = context.connections.transactions.current
+    if context.own_settings.get("result_cache") == "off":
+        return "result_cache is off"
+    if context.has_own_macros:
+        return "the session has temporary views, macros or functions"
+    if not context.plans_are_shared or "enable_profiling" in context.kept:
+        return "the session overrides query execution settings or has profiling enabled"
+    if transaction is not None:
+        if transaction.implicit or transaction.has_written or transaction.defines:
+            return "the transaction has uncommitted writes"
+        if transaction.state is not State.ACTIVE or transaction.failure is not None:
+            return "the transaction has ended"
+        if not transaction.isolation.sees_anew:
+            return f"the transaction is {transaction.isolation.upper()}"
+    return "the session holds a snapshot" if context.connections.snapshots.is_open else ""
+
+
+def _definitions(gateway: Gateway) -> Hashable | None:
+    """What stands for the definitions in force, and all else that the write lock guards; None while they change."""
+    turns, catalog = gateway.write_lock.turns.count, gateway.catalog
+    if turns is None or catalog.uncommitted is not None:
+        return None
+    return turns, catalog.version, gateway.names_epoch
+
+
+def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
+    gateway = context.gateway
+    known, catalog, has_foreign = gateway.shared(_Known).reads, gateway.catalog, gateway.has_foreign_functions
+    shape = lately(sql)
+    key = catalog.version, has_foreign, sql if shape is None else shape[0]
+    reads = known.get(key)
+    if reads is None:
+        with gateway.asking(about_rows=False) as connection:
+            reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
+        if len(known) >= _SHAPES:
+            known.clear()
+        if _definitions(gateway) == definitions:
+            known[key] = reads
+    return reads
+
+
+def _settings(context: Context, changes: int) -> str:
+    """What stands for the values of a session's settings. changes: how often anybody has changed one."""
+    known = context.gateway.shared(_Known).settings
+    found = known.get(context)
+    if found is None or found[0] != changes:
+        found = known[context] = changes, settings.digest(context.connections.gateway)
+    return found[1]
+
+
+def _text_of(value: object) -> str | None:
+    """A text that only this value has, with its type; None if there is none."""
+    if type(value) is float:
+        return f"float({struct.pack('d', value).hex()})"  # NaN has a sign, too.
+    if type(value) in _PLAIN:
+        try:
+            return f"{value!r}{value.utcoffset() if isinstance(value, (datetime, time)) else ''}"
+        except ValueError:  # Python writes no number of thousands of digits.
+            return None
+    parts: list[object]
+    if type(value) is duck.Value:
+        parts = [str(value.type), value.object]
+    elif type(value) is dict:
+        parts = list(value.items())
+    elif type(value) is list or type(value) is tuple:
+        parts = list(value)
+    else:
+        return None
+    texts = [text for text in map(_text_of, parts) if text is not None]
+    return f"{type(value).__name__}({','.join(texts)})" if len(texts) == len(parts) else None
+
+
+def _form(wants: WantsArrow | None) -> Hashable:
+    """What tells kinds of readers apart. What one says to the columns is compared, too."""
+    if isinstance(wants, Always):
+        return type(wants).__name__, tuple(wants.types), wants.is_exact
+    return getattr(wants, "__code__", type(wants).__name__)
+
+
+def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int]) -> set[int]:
+    """Those of the shards with its tables on which the answer of the query that was just started depends."""
+    execution = context.execution
+    if execution.plan is not None:
+        # What statistics have left out may get rows that count.
+        read = {*execution.shards, *(number for number, _ in execution.plan.left_out)}
+    elif (shard := known_shard(context, sql, parameters)) is not None:
+        read = {shard}
+    else:
+        return homes
+    return homes & {*read, REFERENCE_SHARD}
+
+
+def _holds(gateway: Gateway, entry: Entry) -> bool:
+    """Whether an answer is still that of its query. Who reads a shard that has failed is to hear of it."""
+    stores = gateway.transactions.stores
+    return gateway.versions.unchanged(entry.shards) and all(
+        number in stores and stores[number].failure is None for number, _ in entry.shards
+    )
+
+
+def _read_ahead(result: Result, copy: Copy) -> Answer | None:
+    """Read a result for its copy, and close it: the answer, if there is one. Raises QueryCanceledError."""
+    try:
+        while copy.is_whole and result.fetchmany(BATCH_ROWS):
+            pass
+    except QueryCanceledError:
+        raise
+    except Error:
+        pass  # Its reader gets it, and at the row where it belongs.
+    finally:
+        result.close()
+    return copy.answer

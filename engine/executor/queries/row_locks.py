@@ -1,0 +1,154 @@
+"""Runs SELECT … FOR UPDATE and FOR SHARE.
+
+The query runs, the keys of its rows are locked, and it runs again as long as others may have changed rows between its
+snapshot and the last lock: in the end every row it gives was locked before it was read. With SKIP LOCKED more rows are
+read than LIMIT wants, and those that others hold are left out. Locks on rows that are not given in the end are given
+back.
+Leaves to others: which queries can do this, and how a row's key is found (`lockable_rows.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import field
+from typing import Any
+
+from ...gateway.composed import in_statement, numbered_from
+from ...gateway.connections.locked_rows import LockedRows
+from ...gateway.participants.interface import Participant
+from ...gateway.participants.lookup import participant_of
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.isolation import Isolation
+from ...parser.locking import RowLock, Wait, parse_row_locks
+from ...parser.parameters import parameters_in
+from ...parser.statement import Statement
+from ...transactions.transaction import Transaction
+from ...types import Column, Parameters, Row
+from ..context import Context
+from ..used_tables import lock_used
+from . import queries
+from .lockable_rows import LockingQuery, LockTarget, locking_query
+
+_MORE = 16
+"""Rows that are read beyond those wanted, since others may hold some; four times as many each time they do not do."""
+
+_Place = tuple[LockTarget, int, tuple[Any, ...] | None]
+
+
+def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """A query that may end with FOR UPDATE or FOR SHARE. Raises errors.Error."""
+    locking = parse_row_locks(statement.text)
+    if locking is None:
+        return queries.run_query(context, statement, parameters)
+    context.wants_arrow = None  # The rows are read here, for their locks.
+    query = locking_query(context.gateway, locking, parameters)
+    transactions = context.connections.transactions
+    with transactions.changing(statement.text) as transaction:
+        transaction.check_may_write("SELECT FOR UPDATE")
+        if not transactions.is_remote:
+            transactions.shared.check_takes_changes(transaction)
+        lock_used(context, statement)
+        transactions.snapshots.let_go()
+        work = _Locking(context, query, transaction, locking.sql, parameters)
+        columns, rows = work.run()
+    return Result(columns, "SELECT", rows=rows[query.dropped :], rowcount=len(rows[query.dropped :]))
+
+
+@dataclass(slots=True)
+class _Locking:
+    """One such statement at work. locked: the places that it has locked so far."""
+
+    context: Context
+    query: LockingQuery
+    transaction: Transaction
+    sql: str
+    parameters: Parameters
+    locked: set[_Place] = field(default_factory=set)
+
+    def run(self) -> tuple[Sequence[Column], list[Row]]:
+        """The columns and the rows that the user sees, all locked."""
+        more = _MORE
+        while True:
+            count = None if self.query.wanted is None else self.query.wanted + more
+            before = self._changes()
+            columns, found = self._read(count)
+            known = len(self.locked)
+            rows = self._lock(found)
+            may_have_more = count is not None and len(found) == count and len(rows) < (self.query.wanted or 0)
+            if may_have_more:
+                more *= 4
+            elif len(self.locked) == known or self._is_still(before):
+                break
+        self._give_back(rows)
+        visible = len(columns) - self.query.hidden
+        return columns[:visible], [row[:visible] for row in rows]
+
+    def _read(self, count: int | None) -> tuple[Sequence[Column], list[Row]]:
+        text = self.query.text.sql if count is None else f"{self.query.text.sql} LIMIT {count}"
+        with numbered_from(self.sql), in_statement(self.query.text):
+            parameters = parameters_in(text, self.parameters)
+            remote = self.context.connections.remote
+            result = None if remote is None else remote.query(text, parameters)
+            if result is None:
+                result = queries.run_routed(self.context, text, parameters)
+            if result is None:
+                result = queries.run_query(self.context, Statement(text), parameters)
+            return result.columns, result.fetchall()
+
+    def _lock(self, found: list[Row]) -> list[Row]:
+        """Lock rows in their order until there are as many as wanted; those that had to be skipped are left out."""
+        if all(target.lock.wait is not Wait.SKIP for target in self.query.targets):
+            self._take(place for row in found for place in self._places(row))
+            return found
+        rows: list[Row] = []
+        for row in found:
+            if self.query.wanted is not None and len(rows) >= self.query.wanted:
+                break
+            if all(self._take([place]) for place in self._places(row)):
+                rows.append(row)
+        return rows
+
+    def _places(self, row: Row) -> Iterator[_Place]:
+        keys = row[len(row) - self.query.hidden :]
+        for target in self.query.targets:
+            for shard, key in target.places(keys):
+                yield target, shard, key
+
+    def _take(self, places: Iterable[_Place]) -> bool:
+        """Lock those that are not locked yet; False if one was skipped."""
+        new = [place for place in dict.fromkeys(places) if place not in self.locked]
+        for participant, rows, lock in self._batches(new):
+            if not participant.lock(rows, shared=lock.shared, wait=lock.wait.value):
+                return False
+        self.locked.update(new)
+        return True
+
+    def _batches(self, places: Collection[_Place]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
+        for target in self.query.targets:
+            participant = participant_of(self.context.gateway, self.context.connections, target.table)
+            own = [(shard, key) for one, shard, key in places if one is target]
+            if whole := tuple(shard for shard, key in own if key is None):
+                yield participant, LockedRows(target.table, whole), target.lock
+            if keys := tuple((shard, key) for shard, key in own if key is not None):
+                yield participant, LockedRows(target.table, (), keys), target.lock
+
+    def _give_back(self, rows: list[Row]) -> None:
+        """Give up what was locked for rows that are not given after all."""
+        needed = {place for row in rows for place in self._places(row)}
+        for participant, unneeded, lock in self._batches(self.locked - needed):
+            participant.unlock(unneeded, shared=lock.shared)
+
+    def _changes(self) -> list[tuple[int, int | None]]:
+        """For each shard of the locked tables how often it was changed; None where that is not known."""
+        if any(target.table.is_distributed for target in self.query.targets):
+            return [(0, None)]
+        versions = self.context.gateway.versions
+        shards = {shard for target in self.query.targets for shard in target.table.placements}
+        return [(shard, versions.changes(shard)) for shard in sorted(shards)]
+
+    def _is_still(self, before: list[tuple[int, int | None]]) -> bool:
+        """Whether nothing was committed since, so that what was read is what was locked."""
+        if self.transaction.isolation is Isolation.REPEATABLE_READ:
+            return True  # It sees the same again. What others have changed was found out by locking it.
+        return all(count is not None for _, count in before) and before == self._changes()

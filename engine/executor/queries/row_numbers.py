@@ -1,0 +1,50 @@
+"""Statements that name `rowid`, over the shards as the session's transaction has left them.
+
+Leaves to others: what the numbers are, and which tables get them (`planner/row_numbers.py`).
+"""
+
+from __future__ import annotations
+
+from ...gateway.participants.markers import NUMBERED, is_coordinator
+from ...parser.clauses import parse_create_table
+from ...parser.lexer import significant
+from ..context import Context
+
+
+def with_rowids(context: Context, sql: str) -> str:
+    """The text that runs on the gateway's connection for a statement; the same one if it means no rowid of a table.
+
+    Of a transaction that has written it is asked inside `own_rows.changing_own`. Raises errors.Error.
+    """
+    catalog = context.gateway.placed
+    if "rowid" not in sql.lower() or not catalog.tables:
+        return sql
+    from ...planner.row_numbers import with_row_numbers  # Late: it needs the planner.
+
+    if NUMBERED in sql and is_coordinator(context.gateway, context.client):
+        return _expanded(context, sql)
+    return with_row_numbers(sql, catalog, context.connections.transactions.numbered, context.temporaries)
+
+
+def _expanded(context: Context, sql: str) -> str:
+    """A coordinator's text with the rows of a table in the place of each `NUMBERED("schema"."table")`."""
+    from ...planner.row_numbers import numbered_rows
+
+    lexemes = significant(sql)
+    for at in reversed(range(len(lexemes) - 5)):
+        call, _, schema, _, name, closing = lexemes[at : at + 6]
+        if call.text == NUMBERED and (
+            table := context.gateway.catalog.table(schema.identifier, name.identifier)
+        ):
+            rows = numbered_rows(table, context.connections.transactions.numbered)
+            sql = sql[: call.start] + rows + sql[closing.end :]
+    return sql
+
+
+def created_with_rowids(context: Context, sql: str) -> str:
+    """The same for a CREATE TABLE, which may have clauses of ours before its query."""
+    query = parse_create_table(sql).query if "rowid" in sql.lower() else None
+    if query is None:
+        return sql
+    start = sql.rindex(query)
+    return sql[:start] + with_rowids(context, query) + sql[start + len(query) :]

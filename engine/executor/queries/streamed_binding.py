@@ -1,0 +1,528 @@
+"""The streamed binding: each fragment runs on connections of its own to its shards, and its rows come as Arrow.
+
+A fragment is offered to the gateway's DuckDB as a relation; every scan of it runs the fragment anew, a few shards at a
+time. Every fragment of a plan that has several is read before the merge begins: of a stream DuckDB does not know how
+many rows it has, and takes it for one row when it orders joins. Its rows stay in memory as Arrow if they are few. Many,
+and what a move brings, are kept in a table of a database in memory, which DuckDB spills to disk if it must, until the
+statement ends; the database is the table's own, since only a new one is seen by transactions that have begun.
+Promises: all shards are read as of one moment. A few batches for each scan are in flight, no more. The first error of
+any shard ends the statement, and is the one that the user sees. What was opened or registered is gone after `close`.
+Other nodes of a cluster may read some of the shards (`replica_scan.py`). Then nothing is moved: each node has what a
+move would bring. Groups of nodes have only what is theirs, and bring each other the rest.
+Leaves to others: what is moved, and why (`planner/moving.py`); types that Arrow changes
+(`gateway/connections/transport.py`).
+"""
+
+from __future__ import annotations
+
+import contextvars
+import queue
+import threading
+import uuid
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from contextlib import closing, contextmanager, nullcontext, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from ...catalog.model import REFERENCE_SHARD, Table
+from ...errors import Error, QueryCanceledError, invariant
+from ...gateway.connections import SessionConnections
+from ...gateway.results.query_start import Opening, WantsArrow
+from ...gateway.results.result import Result
+from ...gateway.shards.binding import attached_sql, rows_name, union_of
+from ...gateway.shards.names import shard_table
+from ...gateway.shards.stub_tables import ROWID, empty_table, numbered_name
+from ...monitoring.recorder import expect, work
+from ...parser.parameters import check_parameters, parameters_in
+from ...planner.plan import Fragment, Move, Plan
+from ...storage import duck
+from ...threads import start_thread
+from ...types import Parameters, Row, quote_identifier
+from .channel import Channel
+from .fragment_schemas import Forms, form_of
+from .memory import limit_bytes
+from .scan_counts import FragmentRun, counted_run
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...storage.buffered import RowBuffer
+
+BATCH_ROWS = 32_768
+QUEUED_BATCHES = 4
+SHARDS_AT_ONCE = 4
+"""How many shards one scan reads at the same time; the others wait for their turn."""
+
+_DESTINATION = "__duckraft_destination"
+
+
+class Elsewhere(Protocol):
+    """Who reads shards that this process does not read itself: other nodes (`replica_scan.py`), or groups of nodes.
+
+    Shards are those of the database, but for `text` and `lanes`.
+    """
+
+    def look(
+        self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
+    ) -> dict[int, duck.Connection]:
+        """Take snapshots of these shards; this process's connections to them, if it has the files."""
+        ...
+
+    def text(self, fragment: Fragment, shard: int) -> str:
+        """What is run for a shard of a fragment."""
+        ...
+
+    @property
+    def are_apart(self) -> bool:
+        """Whether each has only what is its own, and one session by which it is read."""
+        ...
+
+    def bring(self, fragment: Fragment) -> None:
+        """See to it that those who read a fragment have what its moves bring. Raises errors.Error."""
+        ...
+
+    def stand_in(self, fragment: Fragment) -> str:
+        """A text that has the columns of a fragment in this process, and its rows if those are here."""
+        ...
+
+    def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
+        """The shards of a fragment by who reads them."""
+        ...
+
+    def node_of(self, shard: int) -> str:
+        """The name of who reads a shard."""
+        ...
+
+    def is_elsewhere(self, shard: int) -> bool:
+        """Whether this process does not read a shard."""
+        ...
+
+    def rows(
+        self,
+        shard: int,
+        settings: Sequence[tuple[str, Parameters]],
+        sql: str,
+        parameters: Parameters,
+        here: Callable[[], Generator[pa.RecordBatch]],
+        run: FragmentRun | None,
+    ) -> Generator[pa.RecordBatch | None]:
+        """The rows of a query on a shard, and None now and then. Raises errors.Error.
+
+        here: reads them here. run: receives the counts of the query's scans.
+        """
+        ...
+
+    def close(self) -> None:
+        """Nothing more is read. Closing twice is fine."""
+        ...
+
+
+class Streams:
+    """What one statement streams. Made for one execution of one plan; `close` must be called in the end.
+
+    stays: whether a table cannot be streamed: fragments that read it are read where they are attached.
+    numbers: the database's shards that it reads. spread: the other nodes that help, if any do. failure: the first error
+    of a shard, or the cancellation, if there was one. forms: those that are known of the plan's fragments.
+    """
+
+    def __init__(
+        self,
+        connections: SessionConnections,
+        parameters: Parameters,
+        stays: Callable[[Table], bool],
+        numbers: Collection[int],
+        spread: Elsewhere | None = None,
+        *,
+        moves: bool = False,
+        forms: Forms | None = None,
+    ) -> None:
+        self._forms = {} if forms is None else forms
+        self._stays = stays
+        self._spread = spread
+        self.failure: Exception | None = None
+        self._connections = connections
+        self._gateway = connections.gateway
+        self._parameters = parameters
+        self._context = contextvars.copy_context()  # Here: DuckDB asks for a scan in a thread of its own.
+        self._lock = threading.Lock()
+        self._closed = False
+        self._registered: list[str] = []
+        self._views: list[str] = []
+        self._tables: dict[str, str] = {}
+        """What has the rows of a move, or of a fragment that is kept."""
+        self._databases: list[str] = []
+        self._channels: list[Channel[pa.RecordBatch]] = []
+        self._threads: list[threading.Thread] = []
+        self._readers: set[duck.Connection] = set()
+        if spread is None:
+            self._snapshots = connections.snapshots.take(numbers)
+        else:
+            self._snapshots = spread.look(connections, numbers, moves=moves)
+        connections.on_interrupt.add(self.interrupt)
+
+    def bind(self, plan: Plan) -> str:
+        """The merge SQL of a plan over its fragments, whose moves have been done. Raises errors.Error."""
+        fragments = plan.fragments()
+        kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
+        if self._spread is not None and self._spread.are_apart:
+            kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
+        buffer = None
+        # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
+        if kept and not plan.copies and not plan.needs_statistics:
+            from ...storage.buffered import RowBuffer  # Late: it needs Arrow.
+
+            buffer = RowBuffer(limit_bytes(self._connections))
+        bound = {fragment.name: self._bound(fragment, kept, buffer) for fragment in fragments}
+        for copy in plan.copies:
+            self._substitute(copy, bound[copy.name])
+        return plan.merge_sql(lambda fragment: bound[fragment.name])
+
+    def _substitute(self, copy: Fragment, relation: str) -> None:
+        """Have the view of a distributed table read a copy. Columns that were not copied are NULL."""
+        table = copy.routes[0].table
+        copied = {column.name for column in self._forms[copy.name].columns}
+        columns = ", ".join(
+            ("" if column.name in copied else f"CAST(NULL AS {column.type}) AS ")
+            + quote_identifier(column.name)
+            for column in table.columns
+        )
+        query = f"SELECT {columns} FROM {relation}"
+        if self._stays(table):  # A union has the collations of any of its branches.
+            query = f"SELECT {columns} FROM {empty_table(table)} UNION ALL {query}"
+        view = quote_identifier(numbered_name(table) if table.columns[-1] is ROWID else rows_name(table))
+        self._views.append(view)
+        duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
+
+    def _bound(self, fragment: Fragment, kept: bool, buffer: RowBuffer | None) -> str:
+        """What stands for a fragment in the merge SQL. kept: its rows are read now, into the buffer or a table."""
+        relation, stream = self._relation(fragment)
+        if stream is None:
+            return relation
+        rows: object = stream
+        if buffer is not None:
+            import pyarrow as pa
+
+            rows = buffer.read(stream.scan())
+            kept = isinstance(rows, pa.RecordBatchReader)
+        if kept:
+            return f"(FROM {self._keep(fragment.name, fragment, relation, rows)})"
+        duck.register(self._gateway, _stream_name(fragment), rows)
+        self._registered.append(_stream_name(fragment))
+        return relation
+
+    def interrupt(self) -> None:
+        """End every stream because the statement was cancelled. May be called from any thread."""
+        self.fail(QueryCanceledError("the statement was canceled"))
+        with self._lock:
+            for connection in self._readers:
+                duck.interrupt(connection)
+
+    def fail(self, error: Exception) -> None:
+        """End every stream because of this error, unless one came first. May be called from any thread."""
+        with self._lock:
+            self.failure = self.failure or error
+            channels = list(self._channels)
+        for channel in channels:
+            channel.close()
+
+    def close(self) -> None:
+        """End every stream, wait for its threads, and take away what was registered. Closing twice is fine."""
+        self._connections.on_interrupt.discard(self.interrupt)
+        with self._lock:
+            if self._closed:
+                return
+            self._closed = True
+            channels, threads = list(self._channels), list(self._threads)
+        for channel in channels:
+            channel.close()
+        for thread in threads:
+            thread.join()
+        if self._spread is not None:
+            self._spread.close()
+        with suppress(Error):
+            duck.abandon(self._gateway)
+        for name in self._registered:
+            with suppress(Error):
+                duck.guarded(partial(self._gateway.unregister, name))
+        for view in self._views:
+            with suppress(Error):
+                duck.clean_up(self._gateway, f"DROP VIEW IF EXISTS temp.{view}")
+        self._connections.snapshots.give_back(self._gateway, self._snapshots)
+        if self._databases:
+            with self._connections.reader(None) as connection, suppress(Error):
+                for database in self._databases:
+                    duck.clean_up(connection, f"DETACH DATABASE IF EXISTS {database}")
+
+    @contextmanager
+    def _reader(self, shard: int | None) -> Iterator[duck.Connection]:
+        """A connection for as long as the block runs, which `interrupt` reaches. shard: None for the gateway."""
+        snapshot = None if shard is None else self._snapshots.get(shard)
+        with self._connections.reader(shard) if snapshot is None else nullcontext(snapshot) as connection:
+            with self._lock:
+                self._readers.add(connection)
+            try:
+                if self.failure is not None:
+                    raise self.failure
+                yield connection
+            finally:
+                with self._lock:
+                    self._readers.discard(connection)
+
+    def _relation(self, fragment: Fragment) -> tuple[str, _Relation | None]:
+        """A sub-select that gives the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
+        place = fragment.place(fragment.shards[0])
+        are_apart = self._spread is not None and self._spread.are_apart
+        if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
+            return f"({self._spread.stand_in(fragment)})", None
+        is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
+        stays = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
+        if is_here or (stays and not are_apart):
+            return f"({union_of(fragment)})", None
+        if self._spread is None:
+            for move in fragment.moves():
+                self._move(move)
+            first = self._sql(fragment, fragment.shards[0])
+        else:
+            self._spread.bring(fragment)
+            first = self._spread.stand_in(fragment)
+        if fragment.name not in self._forms:
+            with self._reader(None if are_apart else place) as reader:
+                self._forms[fragment.name] = form_of(
+                    fragment, reader, first, self._parameters, is_remote=are_apart
+                )
+        form = self._forms[fragment.name]
+        if form.schema is None:
+            return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", None
+        name = quote_identifier(_stream_name(fragment))
+        stream = _Relation(form.schema, partial(self._scan, fragment, form.leaving, form.schema))
+        return f"(SELECT {form.arrived} FROM {name})", stream
+
+    def _move(self, move: Move) -> None:
+        """Bring a move's rows to where they are read."""
+        number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
+        self._keep(move.name, move.source, *self._relation(move.source), number)
+
+    def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
+        """Write the rows of a fragment's `_relation` into a table, whose name is returned. more: behind `SELECT *`."""
+        database = f"duckraft_kept_{uuid.uuid4().hex}"
+        table = f"{database}.main.{quote_identifier(name)}"
+        self._tables[name] = table
+        self._databases.append(database)
+        try:
+            with self._reader(None) as connection:
+                if stream is not None:
+                    duck.register(connection, _stream_name(fragment), stream)
+                duck.execute(connection, f"ATTACH ':memory:' AS {database}")
+                sql = f"CREATE TABLE {table} AS SELECT *{more} FROM {relation}"
+                duck.execute(connection, sql, parameters_in(relation, self._parameters))
+        except Error as error:
+            raise self.failure or error from None
+        if self.failure is not None:
+            raise self.failure
+        return table
+
+    def _moved(self, move: Move, shard: int) -> str:
+        """The rows that a move brought to a shard."""
+        table = self._tables[move.name]
+        if move.number_sql is None:
+            return table
+        return f"(SELECT * EXCLUDE ({_DESTINATION}) FROM {table} WHERE {_DESTINATION} = {shard})"
+
+    def _sql(self, fragment: Fragment, shard: int) -> str:
+        if self._spread is not None:
+            return self._spread.text(fragment, shard)
+        return fragment.sql(lambda table: shard_table(table, shard), lambda move: self._moved(move, shard))
+
+    def _scan(self, fragment: Fragment, select: str, schema: pa.Schema) -> pa.RecordBatchReader:
+        """Start reading a fragment on all its shards."""
+        import pyarrow as pa
+
+        lanes: list[Sequence[int]] = [fragment.shards]
+        if self._spread is not None:
+            lanes = [*self._spread.lanes(fragment.shards, fragment.place)]
+        self._context.copy().run(
+            expect, fragment.name, {shard: self._node(fragment, shard) for shard in fragment.shards}
+        )
+        counts = [min(SHARDS_AT_ONCE, len(lane)) for lane in lanes]
+        channel: Channel[pa.RecordBatch] = Channel(QUEUED_BATCHES, sum(counts))
+
+        def read(waiting: queue.SimpleQueue[int]) -> None:
+            try:
+                while (shard := _next(waiting)) is not None and self._read(
+                    fragment, shard, select, schema, channel
+                ):
+                    pass
+            except Exception as error:  # Raised again in the thread that runs the statement.
+                self.fail(error)
+            finally:
+                channel.done()
+
+        queues: list[queue.SimpleQueue[int]] = []
+        for lane, count in zip(lanes, counts, strict=True):
+            shards: queue.SimpleQueue[int] = queue.SimpleQueue()
+            for shard in lane:
+                shards.put(shard)
+            queues += [shards] * count
+        try:
+            with self._lock:
+                if self._closed or self.failure is not None:
+                    channel.close()
+                    queues = []
+                self._channels.append(channel)
+                for waiting in queues:
+                    run = self._context.copy().run
+                    self._threads.append(start_thread(run, read, waiting, name=f"duckraft-{fragment.name}"))
+        except Error as error:  # Raised again in the thread that runs the statement.
+            self.fail(error)
+        return pa.RecordBatchReader.from_batches(schema, _arriving(channel, self))
+
+    def _node(self, fragment: Fragment, shard: int) -> str:
+        """Who reads a shard of a fragment; empty for this node."""
+        return "" if self._spread is None else self._spread.node_of(fragment.place(shard))
+
+    def _read(
+        self,
+        fragment: Fragment,
+        shard: int,
+        select: str,
+        schema: pa.Schema,
+        channel: Channel[pa.RecordBatch],
+    ) -> bool:
+        """Send the rows of one shard. False if nobody wants more."""
+        with work(fragment.name, shard) as done, closing(self._rows(fragment, shard, select)) as rows:
+            done.bytes = 0
+            for batch in rows:
+                if batch is None:
+                    if channel.has_ended:
+                        return False
+                    continue
+                invariant(batch.schema.equals(schema), "all that read a fragment give rows of one form")
+                done.rows += batch.num_rows
+                done.bytes += batch.nbytes
+                with done.waiting():
+                    wanted = not batch.num_rows or channel.put(batch)
+                if not wanted:
+                    return False
+        return True
+
+    def _rows(self, fragment: Fragment, shard: int, select: str) -> Generator[pa.RecordBatch | None]:
+        """The rows of a fragment on one shard, wherever it is read; None now and then while there are none."""
+        place, text = fragment.place(shard), self._sql(fragment, shard)
+        sql, parameters = f"SELECT {select} FROM ({text})", parameters_in(text, self._parameters)
+        run = counted_run()
+
+        def here() -> Generator[pa.RecordBatch]:
+            with self._reader(place) as connection, run.profiling(connection) if run else nullcontext():
+                yield from duck.arrow_stream(connection, sql, parameters, BATCH_ROWS)
+
+        if self._spread is None or not self._spread.is_elsewhere(place):
+            return here()
+        settings = list(self._connections.settings.values())
+        return self._spread.rows(place, settings, sql, parameters, here, run)
+
+
+class _Relation:
+    """What DuckDB takes for a relation by Arrow's PyCapsule interface: every scan asks for a new stream.
+
+    A pyarrow dataset would be scanned anew too, but DuckDB 2.0 leaves it to a dataset to filter its rows, and Arrow
+    compares NaN otherwise than DuckDB does.
+    """
+
+    def __init__(self, schema: pa.Schema, scan: Callable[[], pa.RecordBatchReader]) -> None:
+        self._schema = schema
+        self.scan = scan
+
+    def __arrow_c_schema__(self) -> object:
+        return self._schema.__arrow_c_schema__()
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self.scan().__arrow_c_stream__(requested_schema)
+
+
+class StreamedRows:
+    """The rows of a merge over streams: fetched as from a connection, but with the streams' own errors."""
+
+    def __init__(self, connection: duck.Connection, streams: Streams) -> None:
+        self.connection = connection
+        self._streams = streams
+
+    def fetchmany(self, size: int) -> list[Row]:
+        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        return self._fetched(lambda: self.connection.fetchmany(size))
+
+    def fetchall(self) -> list[Row]:
+        """All rows that are left. Raises errors.Error."""
+        return self._fetched(self.connection.fetchall)
+
+    def _fetched(self, fetch: Callable[[], list[Row]]) -> list[Row]:
+        try:
+            return duck.guarded(fetch)
+        except Exception as error:
+            self._streams.close()
+            raise self._streams.failure or error from None
+
+
+def start(
+    connections: SessionConnections,
+    plan: Plan,
+    parameters: Parameters,
+    stays: Callable[[Table], bool],
+    numbers: Collection[int],
+    wants_arrow: WantsArrow | None = None,
+    spread: Elsewhere | None = None,
+    forms: Forms | None = None,
+) -> Result:
+    """Start a plan over streams. Raises errors.Error, and so does reading the result.
+
+    stays: whether a table cannot be streamed. numbers: the database's shards that it reads. spread, forms: as in
+    `Streams`.
+    """
+    connection = connections.gateway
+    if not plan.is_bound:
+        # Each text gets the parameters that it uses: DuckDB would not notice one too many.
+        check_parameters(attached_sql(plan), parameters)
+    duck.abandon(connection)
+    moves = any(fragment.moves() for fragment in plan.fragments())
+    streams = Streams(connections, parameters, stays, numbers, spread, moves=moves, forms=forms)
+    try:
+        sql = streams.bind(plan)
+        used = parameters_in(sql, parameters)
+        opening = Opening(
+            connection, sql, used, None, wants_arrow, plan.names, failure=lambda: streams.failure
+        )
+        opening.run()
+        return opening.result(
+            source=StreamedRows(connection, streams), on_close=streams.close, interrupt=streams.interrupt
+        )
+    except Exception as error:
+        streams.close()
+        raise streams.failure or error from None
+
+
+def _stream_name(fragment: Fragment) -> str:
+    """The name under which a fragment's stream is registered."""
+    return f"duckraft_{fragment.name}"
+
+
+def _repeats(plan: Plan) -> bool:
+    """Whether the merge SQL may scan the same fragment in many rounds."""
+    return any(isinstance(piece, str) and "RECURSIVE" in piece.upper() for piece in plan.merge)
+
+
+def _names_parts(plan: Plan) -> bool:
+    """Whether the merge SQL has common table expressions, which DuckDB may run wherever they are named."""
+    return any(isinstance(piece, str) and "WITH" in piece.upper() for piece in plan.merge)
+
+
+def _next(waiting: queue.SimpleQueue[int]) -> int | None:
+    try:
+        return waiting.get_nowait()
+    except queue.Empty:
+        return None
+
+
+def _arriving(channel: Channel[pa.RecordBatch], streams: Streams) -> Iterator[pa.RecordBatch]:
+    """The batches of one scan; an end that is due to an error must not look like the end of the rows."""
+    yield from channel
+    if streams.failure is not None:
+        raise streams.failure

@@ -1,0 +1,457 @@
+"""The sessions that a session has on the databases of groups, and what of its transaction is there.
+
+Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
+at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
+Leaves to others: what is sent there, and the commit of what several groups have changed
+(`cluster/distributed/transactions/two_phase_commit.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from ...cluster.distributed.connections.metadata_group import open_beside
+from ...errors import Error, NotSupportedError, OperationalError, SerializationError
+from ...gateway.participants.markers import OVER_VIEWS, PLANNED, marked
+from ...gateway.results.result import Result
+from ...storage import interruption
+from ...storage.rows import HANDED_IN
+from ...transactions.distributed.steps import HOME
+from ...types import Parameters, quote_identifier
+from .. import fencing
+from ..queries.fragment_schemas import KnownForms
+from .failover_wait import is_refusal
+from .primary_session import labelled, unknown_outcome
+from .repeated_settings import Setting, settings, statement
+from .stale_plans import ConfirmedVersions, PlannedTables, confirm
+
+if TYPE_CHECKING:
+    from ...gateway.results.query_start import WantsArrow
+    from ...gateway.services.cluster import PrimarySession
+    from ...gateway.services.groups import Groups, GroupSession
+    from ..context import Context
+
+T = TypeVar("T")
+
+_UNKNOWN: Setting = ("", None)
+_READ_ONLY = "default_transaction_read_only"
+"""Enforced by the coordinator alone, which knows whether BEGIN READ WRITE has overridden it."""
+_PAUSE_S = 0.02
+_TIMEOUT_S = 10.0
+"""How long a statement waits for a group that cannot be reached, as in a failover."""
+
+
+class GroupSessions:
+    """Those of one session. Used by its thread, and by those that read for it, one for each group.
+
+    changed: the groups in which the open transaction has changed something. still: those in which it holds a
+    snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
+    used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
+    planned: the tables of the statement that runs. snapshot_of: the transaction in which HOLD SNAPSHOT is in effect.
+    """
+
+    def __init__(
+        self, context: Context, groups: Groups, lender: GroupSessions | None = None, node: str | None = None
+    ) -> None:
+        self._context = context
+        self._groups = groups
+        self._node = node
+        self._hold_markers = ""
+        self._at: dict[str, GroupSessions] = {}
+        self.read_by: dict[str, GroupSessions] = {}
+        self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
+        self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
+        self.snapshot_of: object = None
+        self.reads_to_write = False
+        """Whether the running query is a part of a write, and so must read inside its transaction."""
+        self.adopted: object = None
+        """The transaction that this session coordinates although its client is connected to another node."""
+        self.forms = KnownForms()
+        self.own_settings: dict[str, Setting] = {}
+        self._sessions: dict[str, PrimarySession] = {}
+        self._told: dict[str, dict[str, Setting]] = {}
+        self._told_within: set[str] = set()
+        """The groups that have got their version in the open transaction, whose end may take it back."""
+        self._adopted: set[str] = set()
+        """The groups whose sessions came from another node, with settings that are not known here."""
+        self._begun: set[str] = set()
+        self.changed: set[str] = set()
+        self.still: set[str] = set()
+        self._is_closed = False
+        self._using_gateway = threading.Lock()
+        """Several groups may be opened at once, and a variable is read from the session's one connection."""
+        self._left: dict[str, list[str]] = {}
+        """Temporary tables that are to go when the transaction has ended."""
+        self._spare: list[GroupSessions] = []
+        """For results that are still read while the next statement runs."""
+
+    @property
+    def begun(self) -> frozenset[str]:
+        """The groups in which a transaction is open."""
+        return frozenset(self._begun)
+
+    @property
+    def holds_snapshot(self) -> bool:
+        """Whether several queries share a snapshot, as after HOLD SNAPSHOT, at READ COMMITTED."""
+        return (
+            self.snapshot_of is not None
+            and self.snapshot_of is self._context.connections.transactions.current
+        )
+
+    def open(self, group: str) -> PrimarySession:
+        """The session on a group's database, with the settings of this one. Raises errors.Error."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            session = self._connected(group)
+            try:
+                if group != HOME:  # It reads no tables, and needs no settings.
+                    self._tell(group, session)
+            except OperationalError as error:
+                if not (is_refusal(error) or session.closed) or self._node or time.monotonic() > ends_s:
+                    raise
+                self._give_way(session)
+            else:
+                return session
+
+    def _give_way(self, session: PrimarySession) -> None:
+        """Its node is the primary no more. If it was in a transaction, `open` tells that this is lost."""
+        session.close()
+        interruption.check()
+        time.sleep(_PAUSE_S)
+
+    def _connected(self, group: str) -> PrimarySession:
+        session = self._sessions.get(group)
+        if session is not None and group in self._adopted and group not in self._begun:
+            self._adopted.remove(group)
+            session.close()
+        if session is not None and session.closed:
+            if group in self._begun:
+                raise primary_changed(
+                    group
+                )  # Each time, until it is ended: somebody may have passed over the first error.
+            session = None
+        if group == HOME:
+            session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
+            return session
+        if session is None:
+            client = labelled(self._context, self._context.client)
+            session = self._sessions[group] = (
+                self._groups.open_session(group, client, _TIMEOUT_S)
+                if self._node is None
+                else self._groups.open_reader(group, self._node, client)
+            )
+            self._told[group] = {}
+        return session
+
+    def _tell(self, group: str, session: PrimarySession) -> None:
+        if self._node is None:
+            self.used_last[group] = None
+        told = self._told[group]
+        for name, setting in (settings(self._context) | self.own_settings).items():
+            if name != _READ_ONLY and told.get(name) != setting:
+                with self._using_gateway:
+                    sql = statement(self._context, name, setting)
+                session.execute(sql).close()
+                told[name] = setting
+        self.planned.check_if_moved()
+        if self._node is None and (self.planned.tables or fencing.SETTING in told):
+            self._tell_version(group, session)
+        elif self.planned.tables:
+            self._tell_switches(group, session)
+        self._context.connections.on_interrupt.add(self.stop)
+
+    def _tell_version(self, group: str, session: PrimarySession) -> None:
+        """Have a group refuse what this node may have planned by old definitions. Raises errors.Error."""
+        version = self._context.gateway.shared(ConfirmedVersions).get(group, 0)
+        setting, told = (f"SET {fencing.SETTING} = {version}", None), self._told[group]
+        if told.get(fencing.SETTING) != setting:
+            self.planned.check()  # The node may have caught up since the statement was planned.
+            session.execute(setting[0]).close()
+            told[fencing.SETTING] = setting
+            if group in self._begun:
+                self._told_within.add(group)
+
+    def _tell_switches(self, group: str, session: PrimarySession) -> None:
+        """Have a replica refuse while it has the rows elsewhere than this node thinks. Raises errors.Error."""
+        catalog = self._context.gateway.catalog
+        first = max((one.table.layout for one in catalog.grouped.values() if group in one.groups), default=0)
+        setting = (f"SET {fencing.SWITCHES} = '{first}-{catalog.resharding.layout}'", None)
+        if self._told[group].get(fencing.SWITCHES) != setting:
+            self.planned.check()
+            session.execute(setting[0]).close()
+            self._told[group][fencing.SWITCHES] = setting
+            if group in self._begun:
+                self._told_within.add(group)
+
+    def open_group(self, group: str) -> GroupSession:
+        """As `open`, for a group other than HOME."""
+        return cast("GroupSession", self.open(group))
+
+    def exchanging(self, group: str) -> GroupSession:
+        """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
+        return self.reader(group).open_group(group)
+
+    def reader(self, group: str) -> GroupSessions:
+        """Those that read a group."""
+        return self.read_by.get(group, self)
+
+    def replicas(self, group: str) -> Sequence[str]:
+        """The nodes at which a group can be read now, its primary first."""
+        return self._groups.replicas(group)
+
+    def at(self, node: str) -> GroupSessions:
+        """Others, at one of these nodes, for reads. They wait for no failover, and end with these."""
+        if node not in self._at:
+            self._at[node] = GroupSessions(self._context, self._groups, self, node)
+        return self._at[node]
+
+    def begin(self, group: str, modes: str) -> None:
+        """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
+        if group not in self._begun:
+            self._begin_by(group, f"BEGIN {modes}")
+
+    def _begin_by(self, group: str, sql: str) -> Sequence[Sequence[object]]:
+        """Run a statement that begins a transaction there, and return its rows. Raises errors.Error."""
+        try:
+            rows = self.execute(group, sql, is_harmless=True).fetchall()
+        except BaseException:
+            # It may have failed or been cancelled after it had begun one, which later statements would run in.
+            session = self._sessions.get(group)
+            if session is not None and session.in_transaction:
+                session.close()
+            raise
+        self._begun.add(group)
+        return rows
+
+    def note_write(self, group: str) -> None:
+        """The running statement has written rows in a group."""
+        self.planned.note_write()
+        if group in self._begun:
+            self.changed.add(group)
+        else:
+            interruption.note_commit()
+
+    @contextmanager
+    def releasing(self) -> Iterator[dict[str, str]]:
+        """Give the open transaction up. Another node can `adopt` it inside the block, by these secrets."""
+        try:
+            yield {group: self.exchanging(group).release() for group in self.begun}
+        finally:
+            self.give_up()
+            self.roll_back()
+
+    def adopt(self, group: str, secret: str) -> None:
+        """Continue another node's transaction in a group. Raises errors.Error."""
+        self.exchanging(group).adopt(secret)
+        self._begun.add(group)
+        self._told[group] = {fencing.SETTING: _UNKNOWN}
+        self._adopted.add(group)
+
+    def lend(self, *, is_over_views: bool = False) -> GroupSessions:
+        """Return other sessions for one result, until `give_back`. is_over_views: as the marker OVER_VIEWS says."""
+        lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
+        lent._hold_markers = PLANNED + OVER_VIEWS * is_over_views
+        return lent
+
+    def give_back(self, lent: GroupSessions) -> None:
+        """The result has ended, perhaps when nobody wanted it any more."""
+        lent.roll_back()
+        if self._spare or self._is_closed:
+            lent.close()
+        else:
+            self._spare.append(lent)
+
+    def execute(
+        self,
+        group: str,
+        sql: str,
+        parameters: Parameters = None,
+        *,
+        arrow: WantsArrow | None = None,
+        is_harmless: bool = False,
+    ) -> Result:
+        """Run a statement at the group's primary, if need be at the next one. Raises errors.Error.
+
+        is_harmless: whether it may be sent again when nobody knows what became of it.
+        """
+        if self._node is not None:
+            return self.open(group).execute(sql, parameters, arrow=arrow)
+        return self._at_primary(
+            group,
+            lambda session: session.execute(sql, parameters, arrow=arrow),
+            is_harmless=is_harmless,
+            reads_rows=HANDED_IN in sql,
+        )
+
+    def begin_load(self, group: str, sql: str, parameters: Parameters) -> None:
+        """As `GroupSession.begin_load`, at the group's primary."""
+        self._at_primary(group, lambda session: session.begin_load(sql, parameters), reads_rows=True)
+
+    def end_load(self, group: str) -> int:
+        """As `GroupSession.end_load`. Not by `open`, whose statements would abort the load."""
+        session = cast("GroupSession", self._sessions[group])
+        try:
+            return session.end_load()
+        except OperationalError as error:
+            self._check_loss(group, session, error, is_harmless=False)
+            raise
+
+    def _at_primary(
+        self, group: str, call: Callable[[GroupSession], T], *, is_harmless: bool = False, reads_rows: bool
+    ) -> T:
+        """reads_rows: whether it needs rows that were handed in, which another session would not have."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            session = self.open_group(group)
+            try:
+                return call(session)
+            except OperationalError as error:
+                if (version := fencing.version_told(error)) is not None:
+                    confirm(self._context, group, version)
+                    self._told[group][fencing.SETTING] = _UNKNOWN
+                    if time.monotonic() < ends_s:
+                        continue
+                was_lost = self._check_loss(group, session, error, is_harmless=is_harmless)
+                if not (is_refusal(error) or was_lost) or reads_rows or time.monotonic() > ends_s:
+                    raise
+            self._give_way(session)
+
+    def _check_loss(self, group: str, session: PrimarySession, error: Error, *, is_harmless: bool) -> bool:
+        """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
+        was_lost = session.closed and not error.outcome_known
+        if was_lost and group in self._begun:
+            raise primary_changed(group) from None
+        if was_lost and not is_harmless:
+            raise unknown_outcome(error, "40003") from None
+        return was_lost
+
+    def end(self, group: str, sql: str) -> None:
+        """End the transaction there by this statement. Raises errors.Error; it is over in any case."""
+        self._begun.discard(group)
+        self.changed.discard(group)
+        self.still.discard(group)
+        if group in self._told_within:
+            self._told_within.discard(group)
+            self._told[group][fencing.SETTING if self._node is None else fencing.SWITCHES] = _UNKNOWN
+        session = self._sessions[group]
+        if session.closed:
+            self._left.pop(group, None)
+            raise primary_changed(group)
+        try:
+            result = session.execute(sql)
+            result.close()
+        except BaseException as error:
+            if session.in_transaction:  # It was stopped before it had an effect.
+                session.close()
+            if is_refusal(error):
+                raise primary_changed(group) from None
+            if isinstance(error, Error) and error.sqlstate == "08006":
+                raise unknown_outcome(error, "08007") from None
+            raise
+        self._drop(group, self._left.pop(group, ()))
+        if (
+            result.tag == "ROLLBACK" != sql
+        ):  # So ends one that has failed, by COMMIT and PREPARE TRANSACTION, too.
+            raise OperationalError(
+                f"transaction failed in replication group {quote_identifier(group)} and was rolled back",
+                sqlstate="40000",
+                hint="Retry the transaction.",
+            )
+
+    def roll_back(self, groups: Iterable[str] | None = None) -> None:
+        """Undo the transaction in these groups, or for None in all. One that cannot be reached does so by itself."""
+        for group in self.begun if groups is None else self.begun.intersection(groups):
+            with suppress(Error):
+                self.end(group, "ROLLBACK")
+        if groups is None:
+            self.read_by.clear()
+            for there in self._at.values():
+                there.roll_back()
+
+    def drop(self, group: str, table: str) -> None:
+        """Take a temporary table away for good: the end of an open transaction might bring it back. Never raises."""
+        if group in self._begun:
+            self._left.setdefault(group, []).append(table)
+            with suppress(Error):  # One that has failed takes nothing but its end.
+                self.execute(group, f"DROP TABLE IF EXISTS {table}").close()
+        elif group in self._sessions:
+            self._drop(group, [table])
+
+    def _drop(self, group: str, tables: Sequence[str]) -> None:
+        session = self._sessions[group]
+        try:
+            for table in tables:
+                session.execute(f"DROP TABLE IF EXISTS {table}").close()
+        except Error:
+            session.close()  # And they are gone with it.
+
+    def hold(self, group: str, duration_ms: int) -> Sequence[str]:
+        """Begin a transaction there that sees what is there now, and have commits wait for so long.
+
+        It takes the place of an open one. Gives the names of what is prepared there. Raises errors.Error.
+        """
+        self.roll_back([group])
+        sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
+        return [str(row[0]) for row in self._begin_by(group, marked(sql, self._hold_markers))]
+
+    def let_go(self, group: str) -> bool:
+        """Let commits there go on. Whether none has begun since `hold`. Raises errors.Error."""
+        return bool(self.execute(group, "HOLD COMMITS FOR 0 MILLISECONDS").fetchall()[0][0])
+
+    def stop(self) -> None:
+        """Stop what runs there. Any thread may call it."""
+        for session in list(self._sessions.values()):
+            with suppress(Error):
+                session.cancel()
+
+    def give_up(self) -> None:
+        """The transaction was ended from outside, while no statement ran: so it is in the groups, with its locks."""
+        for group in self.begun:
+            self._sessions[group].close()
+
+    def close(self) -> None:
+        """End all of them, with what they have open."""
+        self._is_closed = True
+        self._context.connections.on_interrupt.discard(self.stop)
+        for other in (*self._spare, *self._at.values()):
+            other.close()
+        self._spare.clear()
+        for session in self._sessions.values():
+            session.close()
+        self._sessions.clear()
+        self._begun.clear()
+        self.changed.clear()
+        self.still.clear()
+
+
+def is_loss(error: Error) -> bool:
+    """Whether an error says that a node was lost, has stopped, or cannot serve now: another one might."""
+    return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
+
+
+def primary_changed(group: str) -> SerializationError:
+    """The error for uncommitted work that was lost with the connection to a group."""
+    return SerializationError(
+        f"transaction aborted: the primary of replication group {quote_identifier(group)} has changed",
+        hint="Nothing was committed. Retry the transaction.",
+    )
+
+
+def groups_of(context: Context) -> list[str]:
+    """The groups that have rows of some table, in one order."""
+    return sorted({group for one in context.gateway.catalog.grouped.values() for group in one.groups})
+
+
+def sessions_of(context: Context) -> GroupSessions:
+    """The session's sessions in groups. Raises NotSupportedError where there are no groups."""
+    if context.group_sessions is None:
+        if context.gateway.groups is None:
+            raise NotSupportedError(
+                "this database has no replication groups", hint="Use CREATE REPLICATION GROUP to create one."
+            )
+        context.group_sessions = GroupSessions(context, context.gateway.groups)
+    return context.group_sessions

@@ -1,0 +1,117 @@
+"""`enable_view_dependencies` and `enable_macro_dependencies`: what a view or macro names is not dropped or renamed.
+
+Promises: while one is on, it holds for all views or macros of the database, whenever they were made, and for the
+statements of this node's clients.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...catalog.model import Definition
+from ...errors import ProgrammingError
+from ...gateway.fixed_names import Mentioning, mentioning
+from ...gateway.mentions import Mention
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.lexer import significant
+from ...parser.statement import Statement
+from ...parser.table_lists import one_by_one
+from ...parser.target import name_of_target, start_of_target
+from ...types import quote_identifier
+from ..context import Context
+from ..dml.subtransactions import as_one
+from . import emulated_settings
+
+_SETTINGS = {
+    "VIEW": "enable_view_dependencies",
+    "MACRO": "enable_macro_dependencies",
+    "MACRO TABLE": "enable_macro_dependencies",
+}
+_SORTS = {
+    "TABLE": "relation",
+    "VIEW": "relation",
+    "MACRO": "function",
+    "FUNCTION": "function",
+    "TYPE": "type",
+}
+_Key = tuple[str, str, str]
+"""The kind of a mention, a schema and a name, in small letters."""
+
+
+def are_kept(context: Context) -> bool:
+    """Whether anything depends on what it names."""
+    return not context.client.node and any(
+        emulated_settings.is_on(context, name) for name in _SETTINGS.values()
+    )
+
+
+def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+    """Run a statement unless it takes away what others depend on; with CASCADE they go too. Raises errors.Error."""
+    lexemes = significant(statement.text)
+    words = [lexeme.upper for lexeme in lexemes]
+    is_drop = statement.kind is StatementKind.DROP or statement.or_replace
+    is_alter = statement.kind is StatementKind.ALTER and not {"ADD", "DEFAULT"} & set(words)
+    sort = next((_SORTS[word] for word in words[1 : start_of_target(lexemes)] if word in _SORTS), None)
+    if not (is_drop or is_alter) or sort is None or statement.is_temporary:
+        return run()
+    names = [name for one in one_by_one(statement.text) if (name := name_of_target(one)) is not None]
+    names = [name for name in names if len(name) > 1 or name[0].lower() not in context.temporaries]
+    dependents = _dependents(context, {_key(context, sort, name, "main") for name in names})
+    if not dependents:
+        return run()
+    if statement.kind is not StatementKind.DROP or words[-1] != "CASCADE":
+        verb = "drop" if is_drop else "alter"
+        raise ProgrammingError(
+            f'Cannot {verb} entry "{names[0][-1]}" because there are entries that depend on it.',
+            sqlstate="2BP01",
+            detail="\n".join(f'{one.kind.lower()} "{one.name}" depends on it.' for one in dependents),
+            hint="Drop them first, or use DROP … CASCADE.",
+        )
+    with as_one(context):
+        for one in reversed(dependents):
+            context.run(f"DROP {one.kind} {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
+        return run()
+
+
+def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
+    """The definitions that name one of these, and those that name them in turn."""
+    definitions = [
+        one
+        for one in context.gateway.catalog.definitions
+        if one.kind in _SETTINGS and emulated_settings.is_on(context, _SETTINGS[one.kind])
+    ]
+    with context.gateway.asking(about_rows=False) as connection:
+        others = [one for one in mentioning(connection, definitions) if _key_of(one.definition) not in gone]
+    found: list[Definition] = []
+    while more := [one.definition for one in others if gone & _named(context, one)]:
+        found += more
+        gone = set(map(_key_of, more))
+        others = [one for one in others if one.definition not in more]
+    return found
+
+
+def _named(context: Context, known: Mentioning) -> set[_Key]:
+    return {_meant(context, mention, known.schema) for body in known.mentions for mention in body}
+
+
+def _meant(context: Context, mention: Mention, schema: str) -> _Key:
+    """What a mention means. schema: where it is looked for before `main`."""
+    catalog = context.gateway.catalog
+    beside = _key(context, mention.kind, mention.name, schema)
+    is_there = (mention.kind == "relation" and beside[1:] in {*catalog.tables, *catalog.grouped}) or any(
+        _key_of(one) == beside for one in catalog.definitions
+    )
+    return beside if is_there else _key(context, mention.kind, mention.name, "main")
+
+
+def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Key:
+    if context.gateway.is_elsewhere(name):
+        return sort, "", ".".join(name).lower()
+    schema, last = context.gateway.schema_and_name(name) if len(name) > 1 else (schema, name[0])
+    return sort, schema.lower(), last.lower()
+
+
+def _key_of(definition: Definition) -> _Key:
+    kind, schema, name = definition.key
+    return _SORTS.get(kind.split()[0], kind), schema, name

@@ -1,0 +1,38 @@
+"""`default_transaction_invalidation_policy` and `current_…`: whether a mistake of syntax or names ends a transaction.
+
+Where it does not, each statement costs a savepoint, and the rows of a query are read before it returns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...gateway.results.result import Result
+from ...gateway.results.row_source import BATCH_ROWS
+from ...parser.classify import StatementKind
+from ...parser.statement import Statement
+from ..context import Context
+from ..dml.subtransactions import trying
+from .emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
+
+_FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
+
+
+def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
+    """Run a statement of the client. Raises errors.Error."""
+    if context.connections.transactions.explicit is None:
+        context.kept.pop(CURRENT_POLICY, None)  # It was that of a transaction which has ended.
+        return run()
+    policy = context.kept.get(CURRENT_POLICY) or context.kept.get(DEFAULT_POLICY)
+    if (
+        policy is None
+        or policy.text.upper() != _FORGIVING
+        or Statement(sql).kind is StatementKind.TRANSACTION
+    ):
+        return run()
+    with trying(context):
+        result = run()
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        result.check()
+    return result

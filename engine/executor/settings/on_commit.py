@@ -1,0 +1,57 @@
+"""ON COMMIT of a temporary table: what becomes of it when a transaction ends.
+
+Promises: no later statement of the session finds what was to go. It goes when the next one begins, so that the rows
+of the last can still be read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...errors import NotSupportedError
+from ...gateway.results.result import Result
+from ...parser.dialect import Dialect
+from ...parser.names import folded, object_name
+from ...parser.on_commit import DELETE_ROWS, DROP, cut_on_commit
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import quote_identifier
+from ..context import Context
+from ..dml.temporary import note_temporaries
+
+_STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DROP TABLE"}
+
+
+def create(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
+    """Run a CREATE TEMPORARY TABLE. run: runs one without ON COMMIT. Raises errors.Error."""
+    sql, action = cut_on_commit(statement.text)
+    is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
+    if action == DELETE_ROWS and not is_postgresql:
+        raise NotSupportedError(
+            "ON COMMIT DELETE ROWS is only supported in the PostgreSQL dialect",
+            hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
+        )
+    name = folded(object_name(sql, "TABLE")[-1])
+    is_there = statement.if_exists and name in context.temporaries
+    result = run(statement.in_words(sql))
+    if not is_there:
+        context.on_commit.pop(name, None)
+        if action in _STATEMENTS:
+            context.on_commit[name] = _STATEMENTS[action], context.connections.transactions.explicit
+    return result
+
+
+def catch_up(context: Context) -> None:
+    """Before a statement of the client: do what was due when the last transaction ended. Raises errors.Error."""
+    transaction = context.connections.transactions.explicit
+    for name, (action, used_in) in list(context.on_commit.items()):
+        if transaction is not None and used_in is transaction:
+            continue
+        note_temporaries(context)
+        if name in context.temporaries:
+            duck.execute(context.connections.gateway, f"{action} temp.main.{quote_identifier(name)}")
+            note_temporaries(context)
+        if name in context.temporaries:
+            context.on_commit[name] = action, transaction
+        else:
+            del context.on_commit[name]

@@ -1,0 +1,107 @@
+"""USE, SET schema and SET search_path. Promises: each schema that they name is there at that moment, as in DuckDB.
+
+Leaves to others: what names mean by the path (`resolving`). DuckDB's own paths stay as they are.
+"""
+
+from __future__ import annotations
+
+from ...errors import ProgrammingError
+from ...gateway.home import HOME
+from ...gateway.user_catalog import SCHEMA as LISTS
+from ...parser.lexer import Lexeme
+from ...parser.names import name_at, object_name
+from ...parser.search_path import MAIN, Place, SearchPath, names_in_path
+from ...parser.statement import Statement
+from ...storage import duck
+from ..context import Context
+from . import emulated_settings
+from .duckdb_settings import given_value
+
+NAMES = frozenset({"search_path", "schema", "current_schema"})
+_INTERNAL = ("temp", "system")
+
+
+def set_path(context: Context, sql: str, lexemes: list[Lexeme], name: str) -> None:
+    """Run a USE, or a SET, RESET or PRAGMA of the setting with this name. Raises errors.Error."""
+    connection = context.connections.gateway
+    duck.parse(connection, sql)
+    if lexemes[1].upper == "GLOBAL":
+        raise ProgrammingError(f'option "{name}" cannot be set globally', sqlstate="42704")
+    if lexemes[0].upper == "RESET" or lexemes[-1].upper == "DEFAULT":
+        take_path(context, None)
+        return
+    is_list = name == "search_path"
+    names = _names(connection, sql, lexemes)
+    if not is_list and len(names) != 1:
+        raise ProgrammingError(
+            "SET schema takes only one schema",
+            sqlstate="42601",
+            hint="Use SET search_path for a list of schemas.",
+        )
+    listed = duck.rows(
+        connection,
+        f"SELECT database_name, schema_name FROM {LISTS}.duckdb_schemas() UNION ALL SELECT $1, 'duckraft'",
+        [HOME],
+    )
+    schemas = {(database.lower(), schema.lower()) for database, schema in listed}
+    current = (context.search_path or SearchPath()).current.database
+    places = tuple(_place(one, current, schemas) for one in names)
+    if not is_list and places[0].database.lower() in _INTERNAL:
+        raise ProgrammingError(
+            f'SET schema cannot be set to internal schema "{places[0].database}"', sqlstate="3F000"
+        )
+    take_path(context, SearchPath(places) if places else None)
+
+
+def take_path(context: Context, path: SearchPath | None) -> None:
+    """Have the session's names mean what a path says from now on; None for no path. Raises errors.Error."""
+    context.search_path = path
+    emulated_settings.show(context)
+
+
+def leave_dropped(context: Context, statement: Statement) -> None:
+    """Behind a DROP: if it was of the current schema, `main` is that from now on, as in DuckDB. Raises errors.Error."""
+    path = context.search_path
+    if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
+        return
+    *database, schema = (part.lower() for part in object_name(statement.text, "SCHEMA"))
+    if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
+        take_path(context, SearchPath((Place(path.current.database, MAIN),)))
+
+
+def check_is_not_current(context: Context, lexemes: list[Lexeme]) -> None:
+    """Raise ProgrammingError for a DETACH of the session's current database."""
+    path = context.search_path
+    name = lexemes[-1].string or lexemes[-1].identifier
+    if path is not None and lexemes[0].upper == "DETACH" and name.lower() == path.current.database.lower():
+        raise ProgrammingError(
+            f'Cannot detach database "{name}" because it is the default database.',
+            sqlstate="42000",
+            hint=f"USE {HOME} first.",
+        )
+
+
+def _names(connection: duck.Connection, sql: str, lexemes: list[Lexeme]) -> list[tuple[str, ...]]:
+    """The names in the value that a statement gives."""
+    at = next((at for at, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), 0)
+    found = name_at(lexemes, at + 1)
+    if found is not None and found[1] == len(lexemes):
+        return [found[0]]
+    return names_in_path(given_value(connection, sql, lexemes) or "")
+
+
+def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> Place:
+    """What a name in a path means: a schema of the current database, before another database. current: its name."""
+    if len(name) == 1:
+        candidates = [Place(current, name[0]), Place(name[0], MAIN)]
+    else:
+        candidates = [Place(*name)] if len(name) == 2 else []
+    for place in candidates:
+        is_builtin = place.schema.lower() in ("pg_catalog", "information_schema")
+        if is_builtin or ((place.database or HOME).lower(), place.schema.lower()) in schemas:
+            return place
+    raise ProgrammingError(
+        f'No catalog + schema named "{".".join(name)}" found.',
+        sqlstate="3F000",
+        hint="Use SHOW SCHEMAS to list the schemas.",
+    )

@@ -1,0 +1,163 @@
+"""`enable_profiling` and `profiling_output`: a profile of the user's statement, and of none that duckraft runs for it.
+
+DuckDB keeps the profile of what a connection has run last. So the session's connections keep theirs without writing
+it, and that of the connection which gave a query's rows is taken when the last one is read.
+Promises: a profile in JSON has the user's text. What ran on several connections or nodes, as changes do, has its time
+and no operators. A profile that cannot be written fails no statement; a warning tells of it.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from functools import partial
+from typing import Any
+
+from ...errors import Error, Notice
+from ...gateway.connections.session_connections import PROFILING
+from ...gateway.results.result import Result
+from ...gateway.results.row_source import BATCH_ROWS
+from ...parser.classify import StatementKind
+from ...parser.lexer import Lexeme, significant
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import Column, quote_string
+from ..context import Context
+from . import emulated_settings
+from .duckdb_settings import given_value, parts_of
+
+FORMAT, OUTPUT = "enable_profiling", "profiling_output"
+SWITCHES = frozenset(
+    {
+        FORMAT,
+        OUTPUT,
+        "profile_output",
+        "enable_profile",
+        "disable_profile",
+        "disable_profiling",
+        "profiling_mode",
+    }
+)
+"""The settings and pragmas by which profiles are asked for."""
+
+_ARGUMENTS = {
+    "format": FORMAT,
+    "save_location": OUTPUT,
+    "coverage": "profiling_coverage",
+    "mode": "profiling_mode",
+    "metrics": "tracked_metrics",
+}
+"""The settings that the arguments of `CALL enable_profiling` stand for, in the order in which they are set."""
+_SILENT = "no_output"
+_DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
+"""Formats in which DuckDB's client gives a profile; for the others it has `text`."""
+
+
+def switch(context: Context, sql: str) -> None:
+    """Run a SET, RESET or PRAGMA of one of `SWITCHES`. Raises errors.Error."""
+    before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
+    with emulated_settings.judge() as judge:
+        if FORMAT in before:  # It refuses a file whose name does not fit the format.
+            duck.execute(judge, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
+        duck.execute(judge, sql)  # It cannot be asked what came of it: it would write the profile of that.
+    lexemes = significant(sql)
+    verb, _, name, _ = parts_of(lexemes)
+    form, output = before.get(FORMAT), before.get(OUTPUT)
+    value = None if verb == "RESET" else given_value(context.connections.gateway, sql, lexemes)
+    if name.endswith("_output"):
+        output = value
+    elif verb == "RESET" or name.startswith("disable") or lexemes[-1].upper == "DEFAULT":
+        form = None
+    else:
+        form = value.lower() if value and name == FORMAT else form or "query_tree"
+    silently = f"RESET {FORMAT}" if form is None else f"SET {FORMAT} = '{_SILENT}'"
+    duck.execute(context.connections.gateway, silently)
+    context.connections.repeat_on_shards(PROFILING, silently)
+    emulated_settings.keep(context, FORMAT, None if form is None else emulated_settings.Value(form))
+    emulated_settings.keep(context, OUTPUT, emulated_settings.Value(output) if output else None)
+
+
+def call(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+    """Run `CALL enable_profiling(…)` or `CALL disable_profiling()`. Raises errors.Error."""
+    duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB judges the arguments.
+    given = _arguments(sql, lexemes)
+    if "format" not in given:
+        switch(context, f"PRAGMA {lexemes[1].identifier}")
+    for argument, name in _ARGUMENTS.items():
+        if argument in given:
+            context.run(f"SET {name} = {given[argument]}")
+    return Result((Column("Success", "BOOLEAN"),), "CALL", rowcount=0)
+
+
+def _arguments(sql: str, lexemes: list[Lexeme]) -> dict[str, str]:
+    """The expressions of a call by their names; one without a name is the list of metrics."""
+    found: dict[str, str] = {}
+    depth, first = 0, 3
+    for index, lexeme in enumerate(lexemes[3:], start=3):
+        if depth == 0 and lexeme.text in (",", ")") and index > first:
+            is_named = lexemes[first + 1].text in (":=", "=", "=>")
+            name = lexemes[first].identifier.lower() if is_named else "metrics"
+            found[name] = sql[lexemes[first + 2 * is_named].start : lexemes[index - 1].end]
+            first = index + 1
+        depth += (lexeme.text in ("(", "[", "{")) - (lexeme.text in (")", "]", "}"))
+    return found
+
+
+def watch(context: Context, sql: str, result: Result) -> None:
+    """Have the profile of a statement that has just run written, when its last row is read."""
+    form = context.kept[FORMAT].text
+    statement = Statement(sql)
+    if form == _SILENT or statement.kind is StatementKind.SETTING or "_profiling" in sql[:30].lower():
+        return
+    coverage = context.connections.settings.get(" profiling_coverage", ("",))[0]
+    if statement.kind is not StatementKind.QUERY and "all" not in coverage.lower():
+        return
+    source = getattr(
+        result.source, "connection", result.source
+    )  # Of a merge over streams, that of the merge.
+    source = source if isinstance(source, duck.Connection) else None
+    output = context.kept.get(OUTPUT)
+    execution = context.execution
+    write = partial(_write, context, execution.statement, execution.started_at, source, form, output)
+    if result.streaming:
+        result.on_last_row = write
+        result.keep(BATCH_ROWS)  # Most results end here, whether anybody reads them or not.
+    else:
+        write()
+
+
+def _write(
+    context: Context,
+    statement: str,
+    started_at: float,
+    source: duck.Connection | None,
+    form: str,
+    output: emulated_settings.Value | None,
+) -> None:
+    try:
+        text = _profile(statement, time.time() - started_at, source, form)
+        if output is None:
+            context.notices.append(Notice(text.rstrip()))
+            return
+        # By DuckDB, whose settings say which files may be written.
+        with context.gateway.asking(about_rows=False) as connection:
+            copy = f"COPY (SELECT encode($1::VARCHAR)) TO {quote_string(output.text)} (FORMAT blob)"
+            duck.execute(connection, copy, [text])
+    except Error as error:
+        told = f"could not write the profile: {error.message}"
+        context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
+
+
+def _profile(statement: str, time_s: float, source: duck.Connection | None, form: str) -> str:
+    if form != "json":
+        if source is None:
+            return f"{statement}\nTotal Time: {time_s:.4f}s\n"
+        drawn: Any = form if form in _DRAWN else "text"  # The client's types know fewer formats than it has.
+        return duck.guarded(partial(source.get_profiling_information, drawn))
+    whole = {"sql": statement, "total_time": time_s}
+    if source is None:
+        return json.dumps({"query": whole}, indent=4)
+    profile = json.loads(duck.guarded(source.get_profiling_information))
+    tracked = profile.get("query", {})
+    tracked.update({name: value for name, value in whole.items() if name in tracked})
+    return json.dumps(profile, indent=4)

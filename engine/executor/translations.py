@@ -1,0 +1,59 @@
+"""Detects SQL that was translated for table definitions that have changed since.
+
+The translation of PostgreSQL's SQL depends on the catalog: operand types select operators, and lengths and identity
+columns become checks. DDL can commit between the translation and the moment when the statement has its locks. Such a
+statement is rejected before it has any effect, and the caller translates it again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..gateway.connections.reach import reached
+
+if TYPE_CHECKING:
+    from ..catalog.model import Catalog
+    from ..parser.dialect import Dialect
+    from ..parser.statement import Statement
+    from .context import Context
+
+
+class Translated(NamedTuple):
+    """A statement in DuckDB's SQL, and the catalog that it was translated for."""
+
+    text: str
+    catalog: Catalog
+
+
+def has_same_definitions(before: Catalog, now: Catalog) -> bool:
+    """Returns whether no DDL separates two catalogs. A change of an identity column keeps the catalog version."""
+    return before is now or (before.version == now.version and _identities(before) == _identities(now))
+
+
+def is_outdated(context: Context, statement: Statement) -> bool:
+    """Returns whether DDL has changed one of the statement's tables since it was translated."""
+    translated, now = context.translated, context.gateway.catalog
+    if translated is None or has_same_definitions(translated.catalog, now):
+        return False
+    before = translated.catalog
+    owners = {owner for owner, *_ in _identities(before) ^ _identities(now)}
+    changed = [
+        one for one in now.listed_tables() if one.key in owners or one != before.listed_table(*one.key)
+    ]
+    return statement.written == translated.text and bool(reached(translated.text, now, changed))
+
+
+@contextmanager
+def in_dialect(context: Context, dialect: Dialect) -> Iterator[None]:
+    """Sets the session's dialect for a block. A prepared statement keeps the dialect that it was written in."""
+    current, context.dialect = context.dialect, dialect
+    try:
+        yield
+    finally:
+        context.dialect = current
+
+
+def _identities(catalog: Catalog) -> set[tuple[object, ...]]:
+    return {(one.owner, one.key, one.identity) for one in catalog.sequences if one.identity}

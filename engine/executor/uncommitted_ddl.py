@@ -1,0 +1,283 @@
+"""Statements meet definitions that a transaction has changed and not committed: they wait for its end.
+
+A statement looks at the catalog before it begins, and again when it has its table locks or, if it takes none, its
+snapshot.
+Promises: no statement of another session reads rows, columns, views or macros that are not committed, or changes rows
+that an undoing would lose. A table that is not there for it yet is missed at once, as in PostgreSQL.
+Leaves to others: making and undoing these definitions (`commands/ddl/transactional/`). Lists of the catalog show them.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Iterable, Iterator, Set
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import product
+
+from ..catalog.model import Catalog
+from ..catalog.uncommitted import Key, closed_names, locked_names
+from ..errors import (
+    DeadlockError,
+    Error,
+    LockTimeoutError,
+    OperationalError,
+    ProgrammingError,
+    SerializationError,
+)
+from ..gateway.connections.reach import reached, sayer
+from ..gateway.connections.table_locks import check_not_redefined
+from ..gateway.mentions import Mention, mentions
+from ..gateway.participants.markers import is_coordinator
+from ..gateway.results.result import Result
+from ..lazy import regex
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..parser.target import name_of_target
+from ..storage import interruption
+from ..storage.rows import HANDED_IN
+from ..transactions.transaction import State, Transaction
+from ..transactions.transactions import is_table_lock
+from ..types import Parameters
+from .context import Context
+from .layout_changes import MovedError
+from .used_tables import uses_of, with_foreign_texts
+
+_STEP_S = 0.005
+_READ_NOTHING = frozenset(
+    {
+        *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
+        *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES, StatementKind.PARTITIONS),
+        *(StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
+    }
+)
+_READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
+_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
+_TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
+"""How the names of the functions begin that are told by an argument what they use."""
+
+
+def run_committed(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Context, Statement, Parameters], Result],
+) -> Result:
+    """Run a statement once all that it uses is committed. Raises errors.Error; after MovedError it begins anew."""
+    catalogs, own = context.gateway.catalogs, context.connections.transactions
+    catalog = catalogs.in_force
+    if catalog.uncommitted is not None:
+        catalog = _wait(context, statement)
+    own.definitions.admitted_version = catalog.version
+    if own.current is not None and own.current.unseen:
+        check_seen(context, own.current, statement)
+    _check_not_redefined(context, statement)
+    try:
+        result = run(context, statement, parameters)
+    except DeadlockError:
+        if own.current is None and _has_given_way(context, statement):
+            raise MovedError from None
+        raise
+    except ProgrammingError:  # It may have missed what was being undone, or is newer than its snapshot.
+        _check_not_redefined(context, statement)
+        if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
+            raise MovedError from None
+        raise
+    if statement.kind is StatementKind.QUERY and catalogs.in_force is not catalog:
+        try:  # A replica replays DDL without waiting for table locks.
+            _check_not_redefined(context, statement)
+        except SerializationError:
+            result.close()
+            raise
+    if catalogs.uncommitted_version > catalog.version and _was_overtaken(context, statement, catalog):
+        result.close()
+        if statement.kind is StatementKind.QUERY:
+            raise MovedError
+        raise SerializationError(
+            "a concurrent transaction altered a table while the statement was reading it",
+            hint="Retry the statement.",
+        )
+    return result
+
+
+@contextmanager
+def all_committed(context: Context) -> Iterator[None]:
+    """Have the write lock at a time when no other transaction has changed definitions. Raises errors.Error."""
+    gateway, began_at = context.gateway, time.monotonic()
+    while True:
+        with gateway.write_lock:
+            catalog = gateway.catalog
+            if catalog.uncommitted is None or is_own(context, catalog):
+                yield
+                return
+        _wait_for_next(context, catalog, began_at)
+
+
+def check_seen(context: Context, transaction: Transaction, statement: Statement) -> None:
+    """Raise SerializationError if a statement uses a table that its transaction cannot see as of its snapshot."""
+    if statement.kind in _READ_NOTHING:
+        return
+    unseen = (
+        transaction.unseen
+        if _only_reads(statement)
+        else _with_causes(context.gateway.catalog, transaction.unseen)
+    )
+    if is_coordinator(context.gateway, context.client):
+        unseen = unseen - {("main", "group_decisions")}  # A distributed commit only adds its own row.
+    if names := used_names(context, statement, (name for _, name in unseen)):
+        raise SerializationError(
+            f'could not serialize access due to a concurrent change to "{names[0]}" or a related object',
+            hint="Retry the transaction.",
+        )
+
+
+def _check_not_redefined(context: Context, statement: Statement) -> None:
+    transaction = context.connections.transactions.current
+    if transaction is None or not transaction.redefined or statement.kind in _READ_NOTHING:
+        return
+    # At READ COMMITTED, a write ends the snapshot that HOLD SNAPSHOT has taken.
+    if transaction.state is State.ACTIVE and (transaction.snapshot is not None or _only_reads(statement)):
+        check_not_redefined(transaction, partial(uses_of, context, statement))
+
+
+def _has_given_way(context: Context, statement: Statement) -> bool:
+    """Whether a change without BEGIN was undone only since it held a table lock, and can run once more.
+
+    It has waited for rows of a transaction, which then came to a definition and waited for the writers of its table.
+    """
+    if statement.kind not in _CHANGES or HANDED_IN in statement.written:
+        return False
+    last = context.connections.transactions.shared.locks.deadlocks()
+    return any(
+        one.at >= context.execution.started_at and any(is_table_lock(wait.resource) for wait in one.waits)
+        for one in last
+    )
+
+
+def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
+    """Tables, and those whose changes may reach them: by what a foreign key does, or by a trigger."""
+    reaching = [
+        (key.parent_key, table.key)
+        for table in catalog.listed_tables()
+        for key in table.foreign_keys
+        if {key.on_delete, key.on_update} - {"NO ACTION", "RESTRICT"}
+    ]
+    for trigger in (one for one in catalog.definitions if one.kind == "TRIGGER"):
+        named = [table.key for table in reached(trigger.sql, catalog, catalog.listed_tables())]
+        reaching += product(named, named)
+    found = set(tables)
+    while more := {cause for cause, effect in reaching if effect in found} - found:
+        found |= more
+    return found
+
+
+def _wait(context: Context, statement: Statement) -> Catalog:
+    """A catalog in which nothing that the statement uses is uncommitted. Raises errors.Error."""
+    gateway, began_at = context.gateway, time.monotonic()
+    while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
+        names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
+        if statement.object_kind != "TASK" and not used_names(context, statement, names):
+            break
+        _check_is_there(context, statement, catalog)
+        _wait_for_next(context, catalog, began_at)
+    return catalog
+
+
+def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
+    """Return when it is worth looking again at what a catalog has uncommitted. Raises errors.Error."""
+    gateway, own = context.gateway, context.connections.transactions
+    while not gateway.makes_changes:
+        if gateway.catalog is not catalog:
+            return
+        if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:
+            raise LockTimeoutError(
+                "canceling statement due to lock timeout",
+                detail="The statement was waiting for a transaction with uncommitted DDL on the primary.",
+                hint="Retry the statement, or increase lock_timeout.",
+            )
+        interruption.check()
+        time.sleep(_STEP_S)
+    own.definitions.wait()
+    if gateway.catalog is catalog:
+        raise OperationalError(
+            "the outcome of a transaction that ran DDL is unknown",
+            sqlstate="55006",
+            hint="SHOW TRANSACTIONS lists the transaction. Reopen the database to resolve it.",
+        )
+
+
+def is_own(context: Context, catalog: Catalog) -> bool:
+    """Whether what a catalog has uncommitted is the session's."""
+    own = context.connections.transactions.definitions.transaction
+    return own is not None and catalog.uncommitted is not None and own.id == catalog.uncommitted.transaction
+
+
+def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> bool:
+    """Whether a statement could use what another transaction has not committed."""
+    if is_own(context, catalog):
+        return False
+    if context.at_primary.transaction is not None:
+        return False  # Whatever it reads, it reads there.
+    return statement.kind not in _READ_NOTHING or statement.object_kind == "TASK"
+
+
+def _only_reads(statement: Statement) -> bool:
+    """Whether it is certain to change no table of the database."""
+    return statement.kind in _READS or statement.is_temporary
+
+
+def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
+    """Whether a statement without table locks may have read what was uncommitted, or still is."""
+    catalogs, current = context.gateway.catalogs, context.connections.transactions.current
+    now = catalogs.in_force
+    if catalogs.uncommitted_version <= begun.version:
+        return False
+    if not _only_reads(statement) or (current is not None and not current.isolation.sees_anew):
+        return False
+    renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
+    gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
+    names = closed_names(now) | renewed | gone
+    return _is_exposed(context, statement, now) and bool(used_names(context, statement, names))
+
+
+def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
+    """Those of the names that a statement may use. Of a query, columns and strings do not count."""
+    text, found = statement.text, _mentioned(context, statement)
+    if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
+        text = " ".join(part for one in found for part in one.name)
+    text = with_foreign_texts(context, text)
+    if "histogram" in text.lower() and "getvariable" in text.lower():
+        return sorted(names)
+    says = sayer(text, context.gateway.catalog)
+    return sorted(filter(says, names))
+
+
+def _mentioned(context: Context, statement: Statement) -> list[Mention]:
+    """What a query mentions; nothing for other statements, and where DuckDB's parser does not tell."""
+    if statement.kind is StatementKind.QUERY:
+        with suppress(Error), context.gateway.asking(about_rows=False) as connection:
+            return mentions(connection, [statement.text])[0]
+    return []
+
+
+def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:
+    """Raise ProgrammingError if a statement uses a table or view that only another transaction has."""
+    gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
+    new = _relations(catalog) - _relations(before or catalog)
+    names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]
+    if statement.kind in _CHANGES and (target := name_of_target(statement.text)):
+        names.append(target)
+    for name in names:
+        is_ours = not gateway.is_elsewhere(name) and name[-1].lower() not in context.temporaries
+        if is_ours and tuple(part.lower() for part in gateway.schema_and_name(name)) in new:
+            raise ProgrammingError(
+                f"Table with name {name[-1]} does not exist!",
+                sqlstate="42P01",
+                hint="The transaction that creates it has not committed yet.",
+            )
+
+
+def _relations(catalog: Catalog) -> set[tuple[str, ...]]:
+    views = {one.key[1:] for one in catalog.definitions if one.kind == "VIEW"}
+    return {*views, *(table.key for table in catalog.listed_tables())}

@@ -1,0 +1,286 @@
+"""Finds the tables that a statement may use, so that they can be locked before it is planned.
+
+A statement uses the tables that it names, those that its views and macros name, and those that its writes reach through
+foreign keys and triggers. If a name is computed at run time, as in `query_table(getvariable('t'))`, it uses all tables.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..catalog.model import Catalog, Definition
+from ..catalog.triggers import triggers_of
+from ..catalog.uncommitted import Key
+from ..gateway.connections.reach import reached, sayer
+from ..gateway.connections.table_locks import Uses
+from ..gateway.home import HOME
+from ..gateway.participants.markers import BOUND, MOVED_ROWS, NUMBERED, PLANNED
+from ..lazy import dataclass, regex
+from ..parser.classify import StatementKind
+from ..parser.lexer import significant
+from ..parser.locking import LockTable, parse_lock
+from ..parser.references import References, Sort, references
+from ..parser.statement import Statement
+from ..parser.table_lists import truncated_names
+from ..parser.target import name_of_target
+from ..parser.text_cache import by_text
+from ..parser.writable_ctes import changes_within
+from ..storage import duck
+
+if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
+    from .context import Context
+
+Name = tuple[str, ...]
+
+DML = frozenset(
+    {
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
+        *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
+    }
+)
+_MAY_HAVE_DML = DML | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.CREATE_TABLE,
+    StatementKind.COPY_TO,
+}
+_IS_FOREIGN = f"NOT internal AND database_name NOT IN ('{HOME}', 'system')"
+_LONG_TEXT = 1000
+_PASSIVE = frozenset({"NO ACTION", "RESTRICT"})
+_MAY_READ = regex(r"\b(?:from|using|table|(?:un)?pivot\w*|summarize|desc|describe|show)\b", re.IGNORECASE)
+_QUALIFIED = regex(r"""((?:"[^"]*")+)\.((?:"[^"]*")+)|'[^']*'|(?:"[^"]*")+""")
+"""Matches a table name in a bound fragment, or a string or an identifier that could contain the text of one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reach:
+    """What a write to one table can lead to.
+
+    uses: through foreign keys and triggers. has_steps: whether statements follow that only the primary can run.
+    """
+
+    uses: Uses
+    has_steps: bool
+
+
+class _Objects:
+    """The objects of one catalog, indexed for lookups. Safe for threads."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self.catalog = catalog
+        self.tables = {table.key: table for table in catalog.listed_tables()}
+        self.sequences = {one.key for one in catalog.sequences}
+        self.definitions: dict[str, list[Definition]] = {}
+        for one in catalog.definitions:
+            self.definitions.setdefault(one.name.lower(), []).append(one)
+        self.macros = {one.name.lower() for one in catalog.definitions if one.kind.startswith("MACRO")}
+        self.reaches: dict[Key, Reach] = {}
+
+    def are_of(self, catalog: Catalog) -> bool:
+        """Whether another catalog has the same objects, as it does after a sequence has reserved values."""
+        own = self.catalog
+        return catalog is own or (
+            catalog.tables is own.tables
+            and catalog.grouped is own.grouped
+            and catalog.definitions is own.definitions
+            and (catalog.version, len(catalog.sequences)) == (own.version, len(own.sequences))
+        )
+
+
+class _Index:
+    """Keeps the `_Objects` of a database's current catalog."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._objects = _Objects(gateway.catalog)
+
+    def current(self) -> _Objects:
+        objects, catalog = self._objects, self._gateway.catalog
+        if not objects.are_of(catalog):
+            objects = self._objects = _Objects(catalog)
+        return objects
+
+
+def lock_used(context: Context, statement: Statement, *, reads: bool = False) -> None:
+    """Lock the tables of a statement, as `SessionTransactions.lock_tables` does. Raises errors.Error."""
+    context.connections.transactions.lock_tables(partial(uses_of, context, statement), reads=reads)
+
+
+def lock_queried(context: Context, sql: str) -> None:
+    """Lock the tables of a query, if the isolation level requires it. Raises errors.Error."""
+    context.connections.transactions.lock_tables(partial(read_by, context, sql), reads=True)
+
+
+def uses_of(context: Context, statement: Statement) -> Uses:
+    """Return what a statement may use. Raises errors.Error."""
+    text = statement.text
+    if statement.kind is StatementKind.QUERY and text.startswith(f"SELECT{PLANNED}"):
+        return read_by(context, text)
+    # A target that does not exist is locked too: DDL might create it before the statement is planned.
+    targets = [name for name in targets_of(statement) if not _is_temporary(context, name)]
+    keys = [key_of(context.gateway, name) for name in targets if not context.gateway.is_elsewhere(name)]
+    if statement.kind is StatementKind.LOCK:
+        return Uses(written=frozenset(keys))
+    return _union([read_by(context, text), *(reach_of(context.gateway, key).uses for key in keys)])
+
+
+def read_by(context: Context, sql: str) -> Uses:
+    """Return the objects that a text names, directly or through views and macros."""
+    objects = context.gateway.shared(_Index).current()
+    own = context.connections.transactions.definitions.temporary_texts
+    if NUMBERED in sql or context.gateway.has_foreign_functions:
+        # Neither the argument of that function nor the views of attached databases are known here by name.
+        return _union([_named(objects, sql, own), _in_text(context, objects, sql)])
+    if sql.startswith((f"SELECT{PLANNED}{BOUND}", MOVED_ROWS)):  # Such a text is too long to be lexed.
+        names = (pair for pair in _QUALIFIED.findall(sql) if pair[0])
+        keys = {(_unquoted(schema), _unquoted(name)) for schema, name in names}
+        return Uses(keys & objects.tables.keys())
+    if len(sql) > _LONG_TEXT and not _MAY_READ.search(sql):  # Most such texts are lists of values.
+        text = sql.lower()
+        if not any(name in text for name in (*own, *objects.macros)):
+            return Uses()
+    return _named(objects, sql, own, context.temporaries)
+
+
+def targets_of(statement: Statement) -> list[Name]:
+    """Return the names of the tables that a statement writes, also in a WITH clause, or that LOCK TABLE locks."""
+    text = statement.text
+    if statement.kind is StatementKind.LOCK:
+        return list(asked.tables) if isinstance(asked := parse_lock(text), LockTable) else []
+    if statement.kind is StatementKind.TRUNCATE:
+        return list(truncated_names(text) or ())
+    texts = [*([text] if statement.kind in DML else []), *nested_writes(statement)]
+    return [name for one in texts if (name := name_of_target(one))]
+
+
+def nested_writes(statement: Statement) -> list[str]:
+    """Return the texts of the writes in a statement's WITH clause."""
+    text = statement.text
+    return (
+        [text[one.start : one.end] for one in changes_within(text)] if statement.kind in _MAY_HAVE_DML else []
+    )
+
+
+def key_of(gateway: Gateway, name: Name) -> Key:
+    """Return the catalog key for a name that is not in another database."""
+    schema, last = gateway.schema_and_name(name)
+    return schema.lower(), last.lower()
+
+
+def reach_of(gateway: Gateway, key: Key) -> Reach:
+    """Return what a write to a table can lead to."""
+    objects = gateway.shared(_Index).current()
+    if key not in objects.tables:
+        return Reach(Uses(written={key}), has_steps=False)
+    if key not in objects.reaches:
+        objects.reaches[key] = _reach(objects, key)
+    return objects.reaches[key]
+
+
+def _reach(objects: _Objects, first: Key) -> Reach:
+    tables, triggers = objects.tables, triggers_of(objects.catalog)
+    written, checked, fired, has_steps = [first], set[Key](), [], False
+    for key in written:  # The list grows.
+        children = [
+            (one.key, link) for one in tables.values() for link in one.foreign_keys if link.parent_key == key
+        ]
+        checked.update(
+            (link.parent_key for link in tables[key].foreign_keys), (child for child, _ in children)
+        )
+        bodies = [trigger.definition.sql for trigger in triggers if trigger.table[1:] == key]
+        fired += [_named(objects, body, {}) for body in bodies]
+        more = [child for child, link in children if {link.on_delete, link.on_update} - _PASSIVE]
+        more += [used.key for body in bodies for used in reached(body, objects.catalog, tables.values())]
+        written += [other for other in dict.fromkeys(more) if other not in written]
+        # A default may draw from a sequence.
+        has_steps |= bool(bodies) or any(
+            "SET DEFAULT" in (one.on_delete, one.on_update) for _, one in children
+        )
+    return Reach(_union([Uses(checked, set(written)), *fired]), has_steps)
+
+
+def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Iterable[str] = ()) -> Uses:
+    """Follow the names in a text. own: the texts of the session's temporary views and macros, by name."""
+    read, called = set[Key](), set[Key]()
+    texts = [(sql, "main")]
+    for text, home in texts:  # The list grows.
+        found = _references(text)
+        read.update(objects.tables if found.computes_names else ())
+        more = [(lexeme.string or "", home) for lexeme in found.queries]
+        for one in found.names:
+            *qualifiers, name = (part.lower() for part in one.name)
+            more += [(own[name], "main")] if name in own else []
+            if text is sql and one.sort is Sort.RELATION and not qualifiers and name in temporaries:
+                continue
+            # Inside a view or macro, a bare name may mean an object of its own schema.
+            schemas = {home, "main"} if qualifiers in ([], [HOME]) else {qualifiers[-1]}
+            keys = {(schema, name) for schema in schemas}
+            if one.sort is Sort.RELATION:
+                read |= keys & objects.tables.keys()
+            elif one.sort is Sort.SEQUENCE:
+                called |= keys & objects.sequences
+            for definition in objects.definitions.get(name, ()):
+                if _is_meant(definition, one.sort, schemas):
+                    (read if definition.kind == "VIEW" else called).add(definition.key[1:])
+                    more.append((definition.sql, definition.key[1]))
+        texts += [one for one in dict.fromkeys(more) if one not in texts]
+    return Uses(read, called=called)
+
+
+def _is_meant(definition: Definition, sort: Sort, schemas: set[str]) -> bool:
+    """Whether a name of this sort may mean a definition. The qualifier of a function may be a column, as in `x.f()`."""
+    if sort is Sort.FUNCTION:
+        return definition.kind.startswith("MACRO")
+    return (
+        definition.kind == {Sort.RELATION: "VIEW", Sort.TYPE: "TYPE"}.get(sort)
+        and definition.key[1] in schemas
+    )
+
+
+def _in_text(context: Context, objects: _Objects, sql: str) -> Uses:
+    """Return the tables whose names occur anywhere in a text, or in the attached views and macros that it may use."""
+    text = with_foreign_texts(context, sql)
+    return Uses({table.key for table in reached(text, objects.catalog, objects.tables.values())})
+
+
+def with_foreign_texts(context: Context, text: str) -> str:
+    """Return a text, followed by those of the temporary and attached views and macros that it may use."""
+    waiting = list(context.connections.transactions.definitions.temporary_texts.items())
+    if context.gateway.has_foreign_functions:
+        # Not on the session's connection, where the rows of the statement may be waiting.
+        with context.gateway.asking(about_rows=False) as connection:
+            waiting += duck.rows(
+                connection,
+                f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"
+                f" function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
+            )
+    while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
+        text = "\n".join([text, *(sql for _, sql in used)])
+        waiting = [one for one in waiting if one not in used]
+    return text
+
+
+@by_text
+def _references(text: str) -> References:
+    return references(significant(text))
+
+
+def _union(several: Iterable[Uses]) -> Uses:
+    read, written, called = set[Key](), set[Key](), set[Key]()
+    for one in several:
+        read |= one.read
+        written |= one.written
+        called |= one.called
+    return Uses(read, written, called)
+
+
+def _is_temporary(context: Context, name: Name) -> bool:
+    return len(name) == 1 and name[0].lower() in context.temporaries
+
+
+def _unquoted(identifier: str) -> str:
+    return identifier[1:-1].replace('""', '"').lower()

@@ -1,0 +1,321 @@
+"""Whether keys still hold: a check locks the values that it is about, then looks for them.
+
+Who gives a row a unique value has that value alone. Who adds a row that refers to a value shares it, and who takes the
+value from the parent has it alone. So of two transactions that together would break a key, the second sees the first.
+Beyond `FEW` values the lock is that of all, and the check one query over the tables.
+Each replication group has its own lock table. A check locks its values in the groups that it has written and in those
+that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
+failover, so it does not matter when the others end, and any node can coordinate.
+Promises: what is committed has no duplicate and no orphan, at any isolation level.
+Leaves to others: which values a statement has changed (`executor/dml/keys/`), when checks run
+(`connections/key_checking.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import replace
+
+from ...errors import IntegrityError, SerializationError, Violated
+from ...lazy import dataclass
+from ...transactions.key_locks import Purpose, ValueLock
+from ..participants.interface import ValueWait
+from ..participants.unique_checks import duplicate_error
+from .enforced_keys import FEW, KeptKeys, Key, Link, Unique, Value
+from .finder import Finder, all_shards, asking, numbered, shards_of
+from .locator import maps_of, shards_with
+
+_MOST_SORTED = 1 << 24
+"""So many hashes are in memory at a time, twice: 256 MB."""
+
+
+@dataclass(frozen=True, slots=True)
+class UniqueCheck:
+    """Values have come to a unique key. placed: each with its shard, once for each row; None if they are many.
+
+    written: if they are many, and all in rows that the transaction's writers have, at most how many.
+    """
+
+    finder: Finder
+    unique: Unique
+    placed: tuple[tuple[int, Value], ...] | None
+    written: int | None = None
+
+    @property
+    def about(self) -> Hashable:
+        """What checks have in common that can be one."""
+        return self.unique.key.table.key, self.name, "unique"
+
+    @property
+    def name(self) -> str:
+        """That of the constraint."""
+        return self.unique.definition.name
+
+    def is_deferred(self, *, told: bool | None) -> bool:
+        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+        definition = self.unique.definition
+        return definition.deferrable and (definition.deferred if told is None else told)
+
+    def together(self, other: UniqueCheck) -> UniqueCheck:
+        """A check for both."""
+        placed = None if self.placed is None or other.placed is None else self.placed + other.placed
+        is_few = placed is not None and len(placed) <= FEW
+        return replace(self, placed=placed if is_few else None, written=None)
+
+    def outlasting(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
+        """As in `Check`."""
+        return None if is_affected(self.unique.key.table.name) else replace(self, written=None)
+
+    def run(self) -> None:
+        """Raise IntegrityError if two rows have one of the values."""
+        if self.placed is not None:
+            _refuse_repeated(self.unique, self._count(self.placed))
+            return
+        lock_unique(self.finder, self.unique, None)
+        suspects = self._suspects()
+        if suspects is None:
+            check_unique(self.finder, self.unique)
+        else:
+            _refuse_repeated(self.unique, self.finder.count(self.unique.key, suspects))
+
+    def _suspects(self) -> list[Value] | None:
+        """Return the few of the many new values that the key maps cannot prove unique; None to check all rows."""
+        import numpy as np
+
+        from ...transactions.hash_runs import NONE, repeated
+
+        finder, table = self.finder, self.unique.key.table
+        if (
+            self.written is None
+            or self.written > _MOST_SORTED
+            or not (found := maps_of(finder.gateway, self.unique))
+        ):
+            return None
+        key, maps = found
+        if not any(one.is_large() for one in maps):
+            return None
+        scans = asking(finder.written(table), key.row_hash, self.unique.key.present, ())
+        hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *one) for one in scans.items())]))
+        finder.transactions.shared.show(table.homes)
+        known = (hashes[one.current(key).runs.may_have(hashes)] for one in maps)
+        suspects = np.concatenate([repeated(hashes), *known])
+        if not 0 < len(suspects) <= FEW:
+            return None if len(suspects) else []
+        is_suspect = f"{key.row_hash} IN ({', '.join(map(str, suspects.tolist()))})"
+        return finder.rows(
+            table, asking(scans, f"DISTINCT {', '.join(self.unique.key.texts)}", is_suspect, ())
+        )
+
+    def would_hold(self) -> bool:
+        """As `run`, before a row has the value: whether none has it."""
+        return not self._count(self.placed or ())
+
+    def _count(self, placed: Sequence[tuple[int, Value]]) -> Counter[Value]:
+        """Lock the values; how many rows have those of them that may be there twice."""
+        finder, key, values = self.finder, self.unique.key, {value for _, value in placed}
+        lock_unique(finder, self.unique, values)
+        shards = shards_with(finder.gateway, self.unique, values)
+        own = finder.transactions.open().write_sets.values()
+        if shards != set() or any(one.may_have(key.table.key, values) for one in own):
+            finder.transactions.write_sets.spill()
+        if shards is None:
+            return finder.count(key, values)
+        return finder.count(key, values, {*shards, *finder.written(key.table)}, only_new=not shards)
+
+
+@dataclass(frozen=True, slots=True)
+class LinkCheck:
+    """Values have come to the child of a foreign key or, if `are_gone`, left its parent. values: None for many.
+
+    only_new: whether all are in rows that the transaction has inserted. is_restricted: whether it must not wait.
+    is_anywhere: whether the rows may be on other shards than those of the transaction's writers.
+    """
+
+    finder: Finder
+    link: Link
+    values: frozenset[Value] | None
+    are_gone: bool
+    only_new: bool = False
+    is_restricted: bool = False
+    is_anywhere: bool = False
+
+    @property
+    def about(self) -> Hashable:
+        """What checks have in common that can be one."""
+        return self.link.child.table.key, self.name, self.are_gone
+
+    @property
+    def name(self) -> str:
+        """That of the constraint."""
+        return self.link.definition.name
+
+    def is_deferred(self, *, told: bool | None) -> bool:
+        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+        definition = self.link.definition
+        return (
+            definition.deferrable
+            and not self.is_restricted
+            and (definition.deferred if told is None else told)
+        )
+
+    def together(self, other: LinkCheck) -> LinkCheck:
+        """A check for both."""
+        values = None if self.values is None or other.values is None else self.values | other.values
+        is_few = values is not None and len(values) <= FEW
+        only_new, is_anywhere = self.only_new and other.only_new, self.is_anywhere or other.is_anywhere
+        return replace(self, values=values if is_few else None, only_new=only_new, is_anywhere=is_anywhere)
+
+    def outlasting(self, is_affected: Callable[[str], bool]) -> LinkCheck | None:
+        """As in `Check`."""
+        if is_affected(self.link.child.table.name) or is_affected(self.link.parent.table.name):
+            return None
+        return replace(self, only_new=False, is_anywhere=True)
+
+    def lock(self, wait: ValueWait = "wait") -> bool:
+        """Lock the values; False if one was skipped. Raises as locks do."""
+        finder, parent, child = self.finder, self.link.parent, self.link.child
+        values = self.values if self.link.by_value else None
+        purpose = Purpose.TAKEN if self.are_gone else Purpose.REFERRED
+        lock = ValueLock(purpose, parent.table.key, ", ".join(parent.columns), values)
+        children = shards_of(child, values) if self.are_gone else finder.written(child.table)
+        return all(
+            finder.participant(table).lock_values(table, shards, lock, wait)
+            for table, shards in ((parent.table, shards_of(parent, values)), (child.table, children))
+        )
+
+    def would_hold(self) -> bool:
+        """As `run`, before a row refers to the values: whether the parent has them."""
+        self.lock()
+        return self.finder.has_all(self.link.parent, self.values or ())
+
+    def run(self) -> None:
+        """Raise IntegrityError if a row refers to one of the values, and the parent has it not."""
+        parent = self.link.parent.table
+        try:
+            self._run()
+        finally:  # While a check is deferred, no lock keeps a distributed parent in its groups.
+            now = self.finder.gateway.catalog.listed_table(*parent.key)
+            if parent.is_distributed and now is not None and now.layout > parent.layout:
+                raise SerializationError(
+                    f'table "{parent.name}" was resharded during the transaction',
+                    hint="Retry the transaction.",
+                )
+
+    def _run(self) -> None:
+        self.lock()
+        finder, link = self.finder, self.link
+        if self.values is not None and link.by_value:
+            missing = self.values.difference(finder.count(link.parent, self.values))
+            orphan = min(finder.count(link.child, missing), default=None)
+        elif self.are_gone or self.is_anywhere:
+            orphan = _any_orphan(finder, link, all_shards(link.child.table))
+        else:
+            orphan = _any_orphan(finder, link, finder.written(link.child.table), only_new=self.only_new)
+        if orphan is not None:
+            raise _orphan_error(link, orphan, are_gone=self.are_gone)
+
+
+def whole_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | LinkCheck]:
+    """Checks of all rows, for the constraints of distributed tables that have these names."""
+    checks: list[UniqueCheck | LinkCheck] = []
+    for one in finder.gateway.catalog.grouped.values() if names else ():
+        keys = finder.gateway.shared(KeptKeys).of(one.table)
+        checks += [UniqueCheck(finder, unique, None) for unique in keys.uniques]
+        checks += [LinkCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents]
+    return [check for check in checks if check.name in names]
+
+
+def lock_unique(finder: Finder, unique: Unique, values: Collection[Value] | None) -> None:
+    """Lock values that come to a unique key, or for None all. Raises errors.Error."""
+    table, listed = unique.key.table, None if values is None else frozenset(values)
+    lock = ValueLock(Purpose.UNIQUE, table.key, unique.definition.name, listed)
+    finder.participant(table).lock_values(table, shards_of(unique.key, values), lock)
+
+
+def check_unique(finder: Finder, unique: Unique) -> None:
+    """Raise IntegrityError if two rows of the table have the same value.
+
+    Their hashes are sorted, some of them at a time if they are many: that takes a quarter of the time of a GROUP BY.
+    """
+    import numpy as np
+
+    key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
+    own_hash = f"system.main.hash({', '.join(key.compared)})"
+    rows = sum(count for (count,) in finder.rows(table, asking(shards, "count(*)", "true")))
+    passes = rows // _MOST_SORTED + 1
+    for number in range(passes):
+        is_in_pass = f"{own_hash} % {passes} = {number}" if passes > 1 else "true"
+        queries = asking(shards, own_hash, f"{key.present} AND {is_in_pass}")
+        hashes = np.concatenate([finder.numbers(table, shard, query) for shard, query in queries.items()])
+        hashes.sort()
+        suspects = np.unique(hashes[1:][hashes[1:] == hashes[:-1]])
+        for start in range(0, len(suspects), FEW):
+            listed = ", ".join(map(str, suspects[start : start + FEW].tolist()))
+            _refuse_repeated(
+                unique, finder.count_where(key, f"{key.present} AND {own_hash} IN ({listed})", None, shards)
+            )
+
+
+def check_link(finder: Finder, link: Link) -> None:
+    """Raise IntegrityError if any row of the child refers to none."""
+    orphan = _any_orphan(finder, link, all_shards(link.child.table))
+    if orphan is not None:
+        raise _orphan_error(link, orphan, are_gone=False)
+
+
+def _any_orphan(
+    finder: Finder, link: Link, shards: Collection[int], *, only_new: bool = False
+) -> Value | None:
+    """A value of rows on these shards of the child that the parent has not."""
+    if not shards:
+        return None
+    child, parent = link.child, link.parent
+    same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
+    texts = ", ".join(f"CAST(c.v{at} AS VARCHAR)" for at in range(len(child.parts)))
+    with finder.gathering() as gathering:
+        # The child first: the parent of a row that others have committed is there by the time that it is looked for.
+        children = gathering.relation(
+            child.table, asking(shards, numbered(child.compared), child.present, () if only_new else None)
+        )
+        parents = gathering.relation(
+            parent.table, asking(all_shards(parent.table), numbered(parent.compared), "true")
+        )
+        found = gathering.rows(
+            f"SELECT {texts} FROM {children} AS c ANTI JOIN {parents} AS p ON {same} LIMIT 1"
+        )
+    return found[0] if found else None
+
+
+def _refuse_repeated(unique: Unique, counts: Counter[Value]) -> None:
+    """Raise DuckDB's error for a value that several rows have."""
+    value = min((value for value, rows in counts.items() if rows > 1), default=None)
+    if value is not None:
+        raise duplicate_error(unique.key.table, unique.definition, value)
+
+
+def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError:
+    """PostgreSQL's error for this value."""
+    definition = link.definition
+    child, parent, name = link.child.table.name, link.parent.table.name, definition.name
+    violated = Violated(link.child.table.schema, child, name)
+    if are_gone:
+        return IntegrityError(
+            f'update or delete on table "{parent}" violates foreign key constraint "{name}" on table "{child}"',
+            sqlstate="23503",
+            detail=f"Key {_told(link.parent, definition.parent_columns, value)} is still referenced"
+            f' from table "{child}".',
+            violated=violated,
+        )
+    return IntegrityError(
+        f'insert or update on table "{child}" violates foreign key constraint "{name}"',
+        sqlstate="23503",
+        detail=f'Key {_told(link.child, definition.columns, value)} is not present in table "{parent}".',
+        violated=violated,
+    )
+
+
+def _told(key: Key, columns: tuple[str, ...], value: Value) -> str:
+    """A value with its columns, in the order in which the constraint has them."""
+    texts = dict(zip(key.columns, value, strict=True))
+    return f"({', '.join(columns)})=({', '.join(texts[name] for name in columns)})"

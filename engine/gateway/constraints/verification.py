@@ -1,0 +1,108 @@
+"""The queries with which CHECK TABLE verifies a table's keys against its rows.
+
+Each is an ordinary query of the user's tables, so it reads one snapshot and works on distributed tables.
+None relies on what it verifies: values are compared across all shards and without any index.
+"""
+
+from __future__ import annotations
+
+from ...catalog.model import KeyKind, Table
+from ...lazy import dataclass
+from ..gateway import Gateway
+from ..participants.unique_checks import keys_on_shards, listed_parts
+from ..shards.binding import view_name
+from ..shards.definitions import linked_tables, native_foreign_keys
+from .enforced_keys import Key, Link, Unique, link_of, unique_of
+from .finder import numbered
+
+
+@dataclass(frozen=True, slots=True)
+class Verification:
+    """A query that verifies one constraint. It returns the number of rows that violate it, and one of their values.
+
+    table: the one that has the constraint. parts: the columns or expressions of that value, as they are shown.
+    """
+
+    table: Table
+    name: str
+    kind: str
+    parts: str
+    query: str
+
+
+def verifications(gateway: Gateway, table: Table) -> list[Verification]:
+    """Return those of a table's unique keys, and of the foreign keys from it and to it. Raises errors.Error."""
+    catalog = gateway.placed
+    keys = [*keys_on_shards(gateway, table), *table.global_keys]
+    with gateway.asking(about_rows=False) as connection:
+        linked = linked_tables(connection)
+        native = {
+            key: native_foreign_keys(connection, catalog.tables[key])
+            for key in linked & catalog.tables.keys()
+        }
+    references = [
+        (child, key)
+        for child in catalog.ready_tables()
+        for key in (*child.foreign_keys, *native.get(child.key, ()))
+        if table.key in (child.key, key.parent_key)
+    ]
+    found = [_duplicates(unique_of(gateway, table, key)) for key in keys]
+    found += [
+        _orphans(link_of(gateway, child, key, catalog.tables[key.parent_key])) for child, key in references
+    ]
+    return found
+
+
+def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
+    """Return how many rows a local table's key maps lack, or None if it can have none. Raises errors.Error.
+
+    Only the maps that are built are checked. A faulty one is dropped, so that the next lookup builds it again.
+    """
+    counts = []
+    for number in table.homes:
+        if (maps := gateway.transactions.stores[number].key_maps.of(table.key)) is not None:
+            counts.append(sum(map(maps.count_missing, maps.keys)))
+            if counts[-1]:
+                maps.clear()
+    return sum(counts) if counts else None
+
+
+def _duplicates(unique: Unique) -> Verification:
+    key, table = unique.key, view_name(unique.key.table)
+    # Grouping by a hash first needs the same memory for each row, however long the key is.
+    hashed = f"system.main.hash({', '.join(key.compared)})"
+    suspects = f"SELECT {hashed} FROM {table} WHERE {key.present} GROUP BY 1 HAVING count(*) > 1"
+    repeated = (
+        f"SELECT {_shown(key)} AS shown, count(*) AS copies FROM {table}"
+        f" WHERE {key.present} AND {hashed} IN ({suspects})"
+        f" GROUP BY {', '.join(key.texts)} HAVING count(*) > 1"
+    )
+    query = f"SELECT coalesce(system.main.sum(copies), 0), system.main.min(shown) FROM ({repeated})"
+    kind = unique.definition.kind
+    return Verification(
+        key.table,
+        unique.definition.name,
+        "UNIQUE INDEX" if kind is KeyKind.INDEX else kind.value,
+        _parts(key),
+        query,
+    )
+
+
+def _orphans(link: Link) -> Verification:
+    child, parent = link.child, link.parent
+    children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {view_name(child.table)}"
+    parents = f"SELECT {numbered(parent.compared)} FROM {view_name(parent.table)}"
+    same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
+    query = (
+        f"SELECT count(*), system.main.min(shown) FROM ({children} WHERE {child.present}) AS c"
+        f" ANTI JOIN ({parents}) AS p ON {same}"
+    )
+    return Verification(child.table, link.definition.name, "FOREIGN KEY", _parts(child), query)
+
+
+def _shown(key: Key) -> str:
+    return " || ', ' || ".join(key.texts)
+
+
+def _parts(key: Key) -> str:
+    return listed_parts([column or part for column, part in zip(key.columns, key.parts, strict=True)])

@@ -1,0 +1,89 @@
+"""Which constraint a row would violate, told from DuckDB's message, which seldom names it.
+
+Promises: names are those of PostgreSQL, or the user's own; what is not certain is left out.
+Leaves to others: keys that duckraft keeps, whose errors say it themselves (`checks.py`).
+"""
+
+from __future__ import annotations
+
+import re
+
+from ...catalog.model import Table
+from ...errors import IntegrityError, Violated
+from ...parser.constraints import indexed_columns
+from ...parser.lexer import significant
+from ...parser.target import name_of_target
+from ...parser.writable_ctes import changes_within
+from ...storage import duck
+from ..gateway import Gateway
+from ..participants.unique_checks import duplicate_detail
+from ..shards.definitions import Constraint, constraints_of, indexes_of
+
+_NOT_NULL = re.compile(r"NOT NULL constraint failed: .*?\.(.*)")
+_CHECK = re.compile(r"CHECK constraint failed on table .* with expression (.*)", re.DOTALL)
+_DUPLICATE = re.compile(r'Duplicate key "(.*)" violates (primary key|unique) constraint', re.DOTALL)
+_DUPLICATE_OF_ANY = re.compile(r'PRIMARY KEY or UNIQUE constraint violation: duplicate key "(.*)"', re.DOTALL)
+
+
+def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
+    """Have an error of a statement say what was violated, as far as that can be known. Raises nothing new."""
+    texts = [sql, *(sql[one.start : one.end] for one in changes_within(sql))]
+    found = (gateway.find_table(name) for name in map(name_of_target, texts) if name is not None)
+    tables = list({table.key: table for table in found if table is not None}.values())
+    if (null := _NOT_NULL.match(error.message)) is not None and len(tables) == 1:
+        name = significant(null[1])[0].identifier  # DuckDB quotes it where SQL must.
+        error.violated = Violated(tables[0].schema, tables[0].name, column=name)
+        return
+    with gateway.asking(about_rows=False) as connection:
+        fitting = [(table, one) for table in tables for one in _fitting(connection, table, error.message)]
+    if len({(table.key, one.name) for table, one in fitting}) == 1:
+        table, constraint = fitting[0]
+        error.violated = Violated(table.schema, table.name, constraint.name)
+        error.detail = error.detail or _detail(constraint, error.message)
+    elif len(tables) == 1:
+        error.violated = Violated(tables[0].schema, tables[0].name)
+
+
+def _detail(key: Constraint, message: str) -> str | None:
+    if (found := _DUPLICATE.match(message)) is not None and (pairs := _pairs(key, found[1])) is not None:
+        named = zip(key.columns, pairs.groups()[::2], strict=True)
+        parts = [part if column or part.startswith("(") else f"({part})" for column, part in named]
+        return duplicate_detail(parts, pairs.groups()[1::2])
+    found = _DUPLICATE_OF_ANY.match(message)
+    return duplicate_detail(key.columns, [found[1]]) if found is not None and all(key.columns) else None
+
+
+def _pairs(key: Constraint, listed: str) -> re.Match[str] | None:
+    """Matches DuckDB's `name: value, …` against a key. The groups are the names and values in turn."""
+    return re.fullmatch(
+        ", ".join(f"({re.escape(name) or '.*?'}): (.*)" for name in key.columns), listed, re.DOTALL
+    )
+
+
+def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Constraint]:
+    """Returns the constraints of a table that a message can be about."""
+    constraints = constraints_of(connection, table) + [
+        Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))
+        for index in indexes_of(connection, table)
+        if index.is_unique
+    ]
+    if (found := _CHECK.match(message)) is not None:
+        return [one for one in constraints if one.kind == "CHECK" and one.text == found[1]]
+    if (found := _DUPLICATE.match(message)) is not None:
+        fitting = [one for one in constraints if one.kind == found[2].upper() and _pairs(one, found[1])]
+        fitting = [one for one in fitting if all(one.columns)] or fitting  # Else an index of expressions.
+        # A value may look like the names of further columns.
+        return [one for one in fitting if len(one.columns) == max(len(other.columns) for other in fitting)]
+    if (found := _DUPLICATE_OF_ANY.match(message)) is not None:
+        keys = [one for one in constraints if one.kind in ("PRIMARY KEY", "UNIQUE")]
+        return [one for one in keys if len(keys) == 1 or _may_have(connection, table, one, found[1])]
+    return [] if _NOT_NULL.match(message) else [one for one in constraints if one.kind == "FOREIGN KEY"]
+
+
+def _may_have(connection: duck.Connection, table: Table, key: Constraint, value: str) -> bool:
+    """Whether a key may have this value, by its type."""
+    types = [column.type for column in table.columns if column.name in key.columns]
+    if len(types) != 1:
+        return "," in value
+    ((fits,),) = duck.rows(connection, f"SELECT TRY_CAST($1 AS {types[0]}) IS NOT NULL", [value])
+    return bool(fits)

@@ -1,0 +1,270 @@
+"""Loads into a local table that lock their keys instead of the table, so that producers do not wait for each other.
+
+A batch locks all its keys at once, or none. If it is small, has only new keys and can be checked here, it then
+joins the transaction's write sets, and reaches DuckDB with the next flush of the memtables. In any doubt DuckDB writes
+it, and the usual checks raise the error. A bulk insert locks its keys after it has written its rows, which no other
+transaction can see until then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+import pyarrow as pa
+
+from ...catalog.model import Table
+from ...lazy import dataclass
+from ...sharding.arrow_keys import TYPES
+from ...sharding.keys import types_of
+from ...storage import duck
+from ...storage.arriving import projected
+from ...storage.rows import ROWS_NAME, compact
+from ...transactions import writer
+from ...transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
+from ...transactions.duckdb_hash import hash_columns, is_computable
+from ...transactions.hash_runs import NONE, Words, repeated
+from ...transactions.locks import Mode
+from ...transactions.mapped_keys import mapped_key, words_of
+from ...transactions.transactions import note_append, rows_of
+from ...transactions.write_set import Batches
+from ...types import quote_identifier
+from ..columns import described_columns
+from ..shards.definitions import nullable_columns, text_of
+from .capture import Captures
+from .interface import Write
+from .unique_checks import check_keys
+
+if TYPE_CHECKING:
+    from ..connections import SessionConnections
+    from ..gateway import Gateway
+
+MOST_LOCKED_ROWS = 1 << 23
+"""Beyond so many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
+
+
+class LocalBatch:
+    """One such load. Its transaction holds intention locks on the table. All methods raise errors.Error.
+
+    write: inserts its rows without looking for conflicts. upsert: the statement that it really is, if that does.
+    """
+
+    def __init__(
+        self, gateway: Gateway, connections: SessionConnections, write: Write, upsert: str | None
+    ) -> None:
+        self._gateway = gateway
+        self._transactions = connections.transactions
+        self._write = write
+        self._table = table = write.table
+        self._upsert, self._is_upsert = upsert, upsert is not None
+        self._types = types_of(table.strategy.key) if table.shard_key else ()
+        given = {column.name.lower() for column in write.columns}
+        keys = [mapped_key(table, key) for key in table.local_keys]
+        self._unique = [key for key in keys if given.issuperset(key.columns)]  # The other columns are NULL.
+        self._hashes: dict[int, list[list[Words]]] = {}
+        self._rows = self._transactions.shared.locks.batch_rows(self._transactions.open().id)
+        self._keys: dict[int, BatchKeys] = {}
+        self._is_locked = False
+
+    def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Take the keys of rows whose last column is their shard, and pass the rows on."""
+        if not (self._types or self._unique) or self._rows > MOST_LOCKED_ROWS:
+            return batch
+        connect = self._transactions.shared.stores[self._table.homes[0]].key_maps.connect
+        named = {one.name.lower(): batch.column(at) for at, one in enumerate(self._write.columns)}
+        unique = [[named[name] for name in key.columns] for key in self._unique]
+        if (
+            all(kind.name in TYPES for kind in self._types)
+            and all(TYPES.issuperset(key.types) and is_computable(key, connect) for key in self._unique)
+            and not any(column.null_count for columns in unique for column in columns)
+        ):
+            shard_key = [named[name.lower()] for name in self._table.shard_key]
+            self._take(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
+        else:
+            with connect() as connection:
+                self._take_selected(
+                    projected(connection, batch, self._select(quote_identifier(batch.schema.names[-1])))
+                )
+        return batch
+
+    def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
+        """Take the keys of the rows in a table. shard: its column with their shard."""
+        self._take_selected(
+            duck.arrow_stream(
+                connection, f"SELECT {self._select(shard)} FROM {stage}", None, duck.ROW_GROUP_ROWS
+            )
+        )
+
+    def _select(self, shard: str) -> str:
+        parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
+        return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
+
+    def _take_selected(self, selected: Iterable[pa.RecordBatch]) -> None:
+        for numbers, *columns in (batch.columns for batch in selected):
+            self._take(numbers, columns, map(words_of, columns[len(self._types) :]))
+
+    def _take(self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]) -> None:
+        self._rows += len(numbers)
+        if not len(numbers) or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
+            return  # A row without a shard ends the load.
+        shards = np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
+        columns = [combined(list(map(part_hashes, self._types, shard_key))), *unique]
+        for shard, rows in enumerate(
+            np.split(np.argsort(shards, kind="stable"), np.bincount(shards).cumsum()[:-1])
+        ):
+            if len(rows):
+                self._hashes.setdefault(shard, []).append([one[rows] if len(one) else one for one in columns])
+
+    def lock_first(self, *, has_all_rows: bool) -> bool:
+        """Lock what can be locked before the rows are written. Return whether `check` has to follow the writing."""
+        own = self._transactions
+        if has_all_rows:
+            self.lock(refreshes=self._is_upsert)
+            return bool(own.open().writers) and not self._is_upsert
+        if own.shared.wal is None and own.explicit is None:
+            self._lock_table()  # Nothing records the rows, so `check` could not repeat them on a newer snapshot.
+            self._rows = MOST_LOCKED_ROWS + 1
+            return False
+        return True
+
+    def lock(self, *, refreshes: bool) -> None:
+        """Lock the keys that were noted. refreshes: whether the writers must then see what others have committed."""
+        own, table, transaction = self._transactions, self._table, self._transactions.open()
+        self._is_locked = True
+        for shard in range(len(table.placements)):
+            chunks = self._hashes.pop(shard, None) or [[NONE] * (1 + len(self._unique))]
+            shard_keys, *unique = (np.sort(np.concatenate(column)) for column in zip(*chunks, strict=True))
+            by_key = {key: hashes[hashes != 0] for key, hashes in zip(self._unique, unique, strict=True)}
+            self._keys[shard] = BatchKeys(self._types, shard_keys, by_key)
+        wanted = {
+            rows_of(table, table.placements[shard]): replace(keys, unique=None) if self._is_upsert else keys
+            for shard, keys in self._keys.items()
+        }
+        if self._rows > MOST_LOCKED_ROWS or not own.shared.locks.acquire_batch(
+            transaction.id, wanted, own.lock_timeout_s
+        ):
+            self._lock_table()
+        for number in table.homes:
+            own.shared.stores[number].check()
+            note_append(transaction, table, number)
+        own.check_layout()
+        if refreshes:
+            own.snapshots.start_statement(table.homes)
+
+    def _lock_table(self) -> None:
+        """Lock all rows instead of the keys."""
+        own, transaction = self._transactions, self._transactions.open()
+        self._keys.clear()
+        for number in self._table.homes:  # Otherwise two loads that do this would wait for each other.
+            own.shared.locks.release(transaction.id, rows_of(self._table, number), Mode.INTENTION_EXCLUSIVE)
+        for number in self._table.homes:
+            own.shared.lock(transaction, self._table, number, None, timeout_s=own.lock_timeout_s)
+
+    def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
+        """Put all rows, which are locked, into the write sets if they violate nothing. Return whether that was done."""
+        table, transaction = self._table, self._transactions.open()
+        if not self._keys or transaction.writers or transaction.write_sets:
+            return False
+        # A query on another shard reads a reference table without a flush, and foreign keys are checked in DuckDB.
+        if table.is_reference or table.foreign_keys:
+            return False
+        if any(rows.nbytes >= writer.LARGE_BYTES for _, rows in pieces) or not self._are_valid(pieces):
+            return False
+        if not all(self._are_new(shard) for shard, _ in pieces):
+            return False
+        self._gateway.sequences.settle()  # The commit of a write set does not.
+        names = tuple(map(quote_identifier, table.shard_key))
+        for shard in {shard for shard, _ in pieces}:
+            sql = self._write.sql(shard, ROWS_NAME)
+            inserts = tuple((sql, _copied(rows)) for number, rows in pieces if number == shard)
+            transaction.write_set(table.placements[shard]).append(
+                table.key, Batches(names, self._keys[shard], inserts)
+            )
+        return True
+
+    def _are_valid(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
+        gateway, table = self._gateway, self._table
+        if gateway.shared(Captures).of(table) is not None or gateway.transactions.watches.covers(table.key):
+            return False
+        facts, given = gateway.shared(_BufferedTables).of(table), [one.name for one in self._write.columns]
+        if (
+            facts is None
+            or (self._is_upsert and self._upsert != facts.upsert)
+            or not facts.defaulted <= {*given}
+        ):
+            return False
+        return all(
+            name in given and not any(rows.column(given.index(name)).null_count for _, rows in pieces)
+            for name in facts.required
+        )
+
+    def accept(self) -> None:
+        """Note that DuckDB has run the upsert. If it comes again with only new keys, it is a plain insert."""
+        if self._is_upsert and (facts := self._gateway.shared(_BufferedTables).of(self._table)) is not None:
+            facts.upsert = self._upsert
+
+    def _are_new(self, shard: int) -> bool:
+        """Return whether it is certain that no two rows of a shard would have the same value of a key."""
+        store, keys = self._transactions.shared.stores[self._table.placements[shard]], self._keys[shard]
+        # The memtable comes first, because a flush may move its rows to DuckDB at any time.
+        if store.memtable.is_full or store.memtable.may_conflict(self._table.key, keys):
+            store.memtable.flush()
+        maps = store.key_maps.of(self._table.key)
+        return not any(
+            maps is None or len(repeated(hashes)) or maps.current(key).runs.may_have(hashes).any()
+            for key, hashes in (keys.unique or {}).items()
+        )
+
+    def check(self, counts: dict[int, int]) -> None:
+        """Check the keys of so many rows by shard, whose writers may be older than their locks."""
+        if not self._is_locked:
+            self.lock(refreshes=False)
+        own, table, transaction = self._transactions, self._table, self._transactions.open()
+        for shard, count in counts.items():
+            if count and table.local_keys:
+                number = table.placements[shard]
+                own.shared.show([number])
+                refresh = partial(own.snapshots.refresh, transaction, None, [number])
+                check_keys(transaction.writers[number], table, table.local_keys, count, refresh)
+
+
+def _copied(rows: pa.RecordBatch) -> pa.RecordBatch:
+    """Return rows in buffers of their own. The caller of the statement may overwrite its buffers before the flush."""
+    return pa.concat_batches([compact(rows)])
+
+
+@dataclass(slots=True)
+class _Buffered:
+    """required, defaulted: a table's columns that are NOT NULL, or have a default. upsert: the last that has run."""
+
+    required: list[str]
+    defaulted: set[str]
+    upsert: str | None = None
+
+
+class _BufferedTables:
+    """The tables that have no constraint which only DuckDB can check."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
+
+    def of(self, table: Table) -> _Buffered | None:
+        known = self._known.get(table.key)
+        if known is None or known[0] is not table:
+            known = self._known[table.key] = table, self._read(table)
+        return known[1]
+
+    def _read(self, table: Table) -> _Buffered | None:
+        described = described_columns(self._gateway, table)
+        with self._gateway.asking(about_rows=False) as connection:
+            if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):
+                return None
+            nullable = nullable_columns(connection, table)
+        return _Buffered(
+            [one.name for one in table.columns if one.name.lower() not in nullable],
+            {one.column.name for one in described.insertable if one.default is not None},
+        )

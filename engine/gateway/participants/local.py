@@ -1,0 +1,473 @@
+"""The participant for the shard files of this process.
+
+A write runs on the transaction's writer of its shard, and is recorded there for the WAL. Only a writer sees what it has
+changed, so a scan asks each written shard there, and all others in one query.
+Promises: what is recorded gives the same rows when it is replayed. A scan locks nothing, and restarts a writer only if
+others may have changed the scanned table on its shard.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, cast
+
+from ...monitoring.recorder import CHANGE, work
+from ...parser.determinism import mentions_time_zone
+from ...parser.equalities import Equalities, equalities
+from ...parser.parameters import parameters_in
+from ...parser.reader import Reader
+from ...planner.row_numbers import number_sql
+from ...storage import duck
+from ...storage.arriving import arriving
+from ...storage.operations import Operation
+from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts, portions
+from ...storage.settings import Settings, without_time
+from ...transactions import key_locks
+from ...transactions.key_lookups import find_candidates
+from ...transactions.key_map import KeyMaps
+from ...transactions.locks import Mode
+from ...transactions.mapped_keys import hides_rowid
+from ...transactions.transactions import rows_of
+from ...types import Parameters, Row, quote_identifier
+from ..composed import Composed
+from ..connections.carrying import BATCH_ROWS, bring, described, make_like
+from ..results.result import Result
+from ..shards.definitions import indexes_of, row_counts, unique_keys
+from ..shards.names import shard_table
+from .capture import Captures, ShardCapture
+from .instants import with_values
+from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
+from .logged_rows import logged_rows
+from .reach import only_adds
+from .row_changes import BEFORE_NEW_ROWS
+from .shard_statements import ShardStatement
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ...catalog.model import Table
+    from ...transactions.waiting import IfTaken
+    from ...transactions.writer import ShardWriter
+    from ..connections import SessionConnections
+    from ..connections.locked_rows import LockedRows
+    from ..gateway import Gateway
+
+_SORT_SHARE = 16
+
+
+class LocalParticipant:
+    """Implements `Participant`. altering: by placement, the writers of uncommitted DDL, which scans must use."""
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        connections: SessionConnections,
+        altering: Mapping[int, ShardWriter] | None = None,
+    ) -> None:
+        self._gateway = gateway
+        self._connections = connections
+        self._transactions = connections.transactions
+        self._altering = altering
+        self._load_settings: Settings | None = None
+
+    @contextmanager
+    def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
+        own = self._transactions
+        if targets and targets[0].is_batch:
+            own.shared.check_takes_changes(own.open())
+            own.snapshots.let_go()
+            self.lock_table(targets[0].table, Mode.INTENTION_EXCLUSIVE, "wait")
+            own.open().modes.add(targets[0].table.replication)
+            own.check_layout()
+        else:
+            own.lock(targets)
+        yield
+
+    def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+        own = self._transactions
+        own.shared.check_takes_changes(own.open())
+        return own.lock([rows], shared=shared, wait=wait)
+
+    def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
+        own = self._transactions
+        for number, key in rows.places:
+            own.shared.unlock(own.open(), rows.table, number, key, shared=shared)
+
+    def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
+        own = self._transactions
+        if not own.shared.is_standby():  # There it would keep the source's commits out, and not its DDL.
+            for number in table.homes:
+                resource = rows_of(table, number)
+                own.shared.locks.acquire(
+                    own.open().id, resource, mode, timeout_s=own.lock_timeout_s, wait=wait
+                )
+
+    def lock_values(
+        self, table: Table, shards: Collection[int], lock: key_locks.ValueLock, wait: ValueWait = "wait"
+    ) -> bool:
+        del table, shards  # All share one lock table.
+        own = self._transactions
+        if wait == "pass":
+            key_locks.await_shared(own.shared.locks, own.open().id, lock, own.lock_timeout_s)
+            return True
+        return key_locks.acquire(own.shared, own.open(), lock, own.lock_timeout_s, wait)
+
+    def can_evaluate(self, sql: str) -> bool:
+        del sql
+        return True
+
+    def execute(
+        self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
+    ) -> Sequence[Result]:
+        results, settings = [], self._settings(table, sql, parameters)
+        with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
+            text = with_values(next(iter(writers.values())).connection, sql)
+            statement = ShardStatement(self._gateway, table, text, parameters)
+            operation = Operation(statement.sql, parameters, settings=settings)
+            for number, writer in writers.items():
+                with work(CHANGE, number) as done:
+                    if capture := self._capture(table, writer):
+                        capture.changes.note(operation)
+                    result = statement.run(self._connections, writer, returning=returning)
+                    statement.check(writer, result.rowcount)
+                    done.rows = result.rowcount
+                if result.rowcount:
+                    writer.record(operation)
+                if capture:
+                    capture.finish(self._transactions, has_changed=bool(result.rowcount))
+                results.append(result)
+        return results
+
+    def write(self, write: Write, shard: int, query: str | None) -> Result:
+        connections, number = self._connections, write.table.placements[shard]
+        with self._transactions.atomic([number]) as writers:
+            writer = writers[number]
+
+            statement = self._statement(write, shard, write.no_rows if query is None else ROWS_NAME)
+            run = partial(
+                statement.run,
+                connections,
+                writer,
+                returning=bool(write.returning),
+                suffix=f"\n{write.returning}",
+            )
+            if query is None:
+                return run()
+            results, operation = [], self._operation(write, statement)
+            types, is_open = [one.type for one in write.columns], connections.snapshots.is_open
+            capture = self._capture(write.table, writer)
+            for chunk in logged_rows(
+                connections.gateway, query, types, is_open=is_open, whole=write.is_whole
+            ):
+                if capture:
+                    capture.changes.note(operation(chunk))
+                with bound(writer.connection, chunk):
+                    results.append(run())
+                writer.record(operation(chunk))
+            statement.check(writer, sum(result.rowcount for result in results))
+            if capture:
+                capture.finish(self._transactions, has_changed=bool(results))
+        return combined("", results)
+
+    def prepare_load(self, table: Table) -> None:
+        del table
+        self._load_settings = self._connections.deviating(self._gateway.settings_version)
+
+    @contextmanager
+    def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
+        table, captures = write.table, list[ShardCapture]()
+        statements = [self._statement(write, shard) for shard in range(len(table.placements))]
+        operations = [self._operation(write, statement) for statement in statements]
+        most_bytes = None if write.is_whole else chunk_bytes
+        self._transactions.open()  # The writers outlast the block.
+        with self._transactions.atomic(table.homes) as writers:
+
+            def load(shard: int, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
+                writer, statement = writers[table.placements[shard]], statements[shard]
+                if not table.has_bare_shards:
+                    batches = self._within_index_budget(table, batches)
+                if capture := self._capture(table, writer):
+                    captures.append(capture)
+                if not only_adds(sql := statement.sql):
+                    chunked = map(operations[shard], _chunked(batches, most_bytes))
+                    return self._upsert(writer, statement, capture, chunked)
+                if capture:
+                    capture.changes.note(Operation(sql))
+                chunks = _Chunks(writer, operations[shard], most_bytes)
+                rows = map(chunks.add, batches) if writer.recording else batches
+                count = 0
+                for run in self._runs(table, rows):
+                    with arriving(writer.connection, ROWS_NAME, schema, run):
+                        count += duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))[0][0]
+                writer.changed = True
+                chunks.finish()
+                if not write.is_checked_later:
+                    statement.check(writer, count)
+                return int(count)
+
+            yield load
+        for capture in captures:
+            capture.finish(self._transactions, has_changed=True)
+
+    def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
+        """Divide a load into statements. Those of a sorted table hold their rows in memory, on all shards at once."""
+        if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
+            return [rows]
+        return portions(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
+
+    def _upsert(
+        self,
+        writer: ShardWriter,
+        statement: ShardStatement,
+        capture: ShardCapture | None,
+        operations: Iterator[Operation],
+    ) -> int:
+        """Run a load that may meet existing rows. It goes in chunks, since its rows are read more than once."""
+        count = 0
+        for operation in operations:
+            if capture:
+                capture.changes.note(operation)
+            with bound(writer.connection, cast("Rows", operation.rows)):
+                count += statement.run(self._connections, writer, returning=False).rowcount
+            writer.record(operation)
+        statement.check(writer, count)
+        return count
+
+    def _within_index_budget(
+        self, table: Table, batches: Iterator[pa.RecordBatch]
+    ) -> Iterator[pa.RecordBatch]:
+        """Pass a load's batches on, but raise OperationalError (53200) once the table's index must not grow."""
+        gateway, loaded = self._gateway, 0
+
+        def indexed_rows() -> int:
+            with gateway.asking(about_rows=False) as connection:
+                is_indexed = unique_keys(connection, table) or indexes_of(connection, table)
+                return sum(row_counts(connection, table)) + loaded * len(table.homes) if is_indexed else 0
+
+        for batch in batches:
+            gateway.transactions.memory.check_load(table.name, indexed_rows)
+            loaded += batch.num_rows
+            yield batch
+
+    def _capture(self, table: Table, writer: ShardWriter) -> ShardCapture | None:
+        capture = self._gateway.shared(Captures).of(table) if self._altering is None else None
+        return None if capture is None else ShardCapture(self._gateway, table, capture, writer)
+
+    def _statement(self, write: Write, shard: int, rows: str = ROWS_NAME) -> ShardStatement:
+        sql = write.sql(shard, rows)
+        given = parameters_in(f"{sql}\n{write.returning}", write.parameters)
+        return ShardStatement(self._gateway, write.table, Composed(((sql, None),)), given, write.no_rows)
+
+    def _operation(self, write: Write, statement: ShardStatement) -> Callable[[Rows], Operation]:
+        sql = statement.sql
+        given = parameters_in(sql, write.parameters)
+        return partial(Operation, sql, given, settings=self._settings(write.table, sql, given))
+
+    def _settings(self, table: Table, sql: str, parameters: Parameters) -> Settings:
+        """The settings with which a statement is to be replayed."""
+        found = self._load_settings
+        if found is None:
+            found = self._connections.deviating(self._gateway.settings_version)
+        if found and not mentions_time_zone(sql, (column.type for column in table.columns), parameters):
+            return without_time(found)
+        return found
+
+    def placement(self, table: Table) -> None:
+        del table
+
+    def with_rowid(self, table: Table, shard: int) -> str:
+        return shard_table(table, shard)
+
+    def numbered(self, table: Table, shards: Sequence[int]) -> str:
+        columns = ", ".join(quote_identifier(column.name) for column in table.columns)
+        branches = []
+        for shard in shards:
+            rows, number = self._transactions.numbered(table, shard)
+            numbers = f"{shard} AS {SHARD}, {number} AS {ROW}, {number_sql(shard, number)} AS rowid"
+            branches.append(f"SELECT {numbers}, {columns} FROM {rows}")
+        return " UNION ALL ".join(branches)
+
+    @contextmanager
+    def reading(self, query: Composed, parameters: Parameters, names: str) -> Iterator[Composed]:
+        del parameters
+        self._transactions.show_own(names)
+        with self._connections.snapshots.one_moment():
+            yield query
+
+    def turn(self, table: Table) -> int:
+        with self._gateway.asking() as connection:
+            return sum(row_counts(connection, table))
+
+    def written(self, table: Table) -> list[int]:
+        transaction = self._transactions.current
+        if transaction is None:
+            return []
+        holds = self._transactions.shared.locks.holds
+        return [
+            shard
+            for shard, number in enumerate(table.placements)
+            if (writer := transaction.writers.get(number)) is not None
+            and writer.changed
+            and (
+                holds(transaction.id, rows_of(table, number), Mode.INTENTION_EXCLUSIVE)
+                or holds(transaction.id, rows_of(table, number), Mode.EXCLUSIVE)
+            )
+        ]
+
+    def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
+        written = [shard for shard in self.written(table) if shard in shards and not hides_rowid(table)]
+        last: dict[int, int | None] = dict(
+            self.scan(table, {one: Scan(f"{one}, system.main.max(rowid)", after=()) for one in written})
+        )
+        return {shard: (last.get(shard) or BEFORE_NEW_ROWS,) for shard in shards}
+
+    def scan(
+        self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
+    ) -> list[Row]:
+        if scans and self._altering is None:
+            own, stores = self._transactions, self._transactions.shared.stores
+            maps = [stores[table.placements[shard]].key_maps for shard in scans]
+            epochs, equal = [one.epoch for one in maps], _common_equalities(scans)
+            if found := equal and find_candidates(
+                maps, table.key, equal, parameters, own.deviating, own.snapshot_tick
+            ):
+                narrowed = {
+                    shard: replace(scan, condition=f"{rows.condition()} AND {scan.condition}")
+                    for (shard, scan), rows in zip(scans.items(), found, strict=True)
+                }
+                result = self._scan(table, narrowed, parameters, flushes=flushes)
+                if all(map(KeyMaps.is_unchanged, maps, epochs)):
+                    return result
+        return self._scan(table, scans, parameters, flushes=flushes)
+
+    def _scan(self, table: Table, scans: Scans, parameters: Parameters, *, flushes: bool) -> list[Row]:
+        own, others = self._parted(table, scans, in_snapshot=True, flushes=flushes)
+        found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
+        if others:
+            with self._gateway.asking(about_rows=False) as connection:
+                found += duck.rows(connection, _union(others), parameters)
+        return found
+
+    def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
+        own, others = self._parted(table, {shard: scan}, in_snapshot=False)
+        with self._gateway.asking(about_rows=False) as beside:
+            connection, query = own[0] if own else (beside, others[0])
+            yield from duck.arrow_stream(connection, query, None, BATCH_ROWS)
+
+    def gather(
+        self, table: Table, scans: Scans, connection: duck.Connection, name: str, *, copies: bool
+    ) -> str:
+        own, others = self._parted(table, scans, in_snapshot=False)
+        if not own and not copies:
+            return f"({_union(others)})"
+        if own and self._altering is not None:  # No other connection knows the new columns.
+            columns = described(*own[0])
+            listed = ", ".join(f"{column.name} {column.type}" for column in columns)
+            duck.execute(connection, f"CREATE TEMP TABLE {name} ({listed})")
+        else:
+            columns = make_like(connection, name, own[0][1] if own else others[0])
+        bring(connection, name, own, columns)
+        if others and copies:
+            duck.execute(connection, f"INSERT INTO {name} {_union(others)}")
+            return name
+        return f"({_union([f'FROM {name}', *others])})"
+
+    def _parted(
+        self, table: Table, scans: Scans, *, in_snapshot: bool, flushes: bool = True
+    ) -> tuple[list[tuple[duck.Connection, str]], list[str]]:
+        """The queries that need a connection of the session, each with that; and those for any connection."""
+        queries = {shard: _scan_sql(table, shard, scan) for shard, scan in scans.items()}
+        homes, transaction = table.placements, self._transactions.current
+        if self._altering is not None:
+            own = {
+                shard: self._altering[homes[shard]].connection
+                for shard in queries
+                if homes[shard] in self._altering
+            }
+        elif transaction is None:
+            own = {}
+        elif transaction.snapshot is not None and in_snapshot:
+            own = {shard: self._connections.shard(homes[shard]) for shard in queries}
+        else:
+            written = self.written(table)
+            own = {
+                shard: transaction.writers[homes[shard]].connection for shard in queries if shard in written
+            }
+            holds = self._transactions.shared.locks.holds
+            shared = {
+                homes[shard]
+                for shard in own
+                if not holds(transaction.id, rows_of(table, homes[shard]), Mode.EXCLUSIVE)
+            }
+            if shared and transaction.snapshot is None:
+                self._transactions.snapshots.start_statement(shared)
+        if flushes:
+            self._transactions.shared.show([homes[shard] for shard in queries if shard not in own])
+        return (
+            [(connection, queries[shard]) for shard, connection in own.items()],
+            [query for shard, query in queries.items() if shard not in own],
+        )
+
+
+def _common_equalities(scans: Scans) -> Equalities:
+    condition, *others = {scan.condition for scan in scans.values()}
+    if others or all(scan.after is not None for scan in scans.values()):
+        return {}
+    reader = Reader(condition)
+    return equalities(reader, 0, reader.find(0, "GROUP", "LIMIT") or reader.end, [""])
+
+
+def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
+    is_new = (
+        ""
+        if scan.after is None or hides_rowid(table)
+        else f"rowid > {max(scan.after, default=BEFORE_NEW_ROWS)} AND "
+    )
+    return f"SELECT {scan.select} FROM {shard_table(table, shard)} WHERE {is_new}{scan.condition}"
+
+
+def _union(queries: Sequence[str]) -> str:
+    return " UNION ALL ".join(f"({query})" for query in queries)
+
+
+def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Iterator[Rows]:
+    """Each batch as a chunk, or for None all as one."""
+    if most_bytes is not None:
+        yield from (arrow_rows([compact(batch)]) for batch in batches)
+    elif whole := [compact(batch) for batch in batches]:
+        yield arrow_rows(whole)
+
+
+class _Chunks:
+    """Records the rows of a load as operations of at most `most_bytes`, or for None as one."""
+
+    def __init__(
+        self, writer: ShardWriter, operation: Callable[[Rows], Operation], most_bytes: int | None
+    ) -> None:
+        # A writer knows its connection, which knows the rows that it reads, which know these chunks: a cycle through
+        # C++ that Python could not free.
+        self._writer = weakref.proxy(writer)
+        self._operation = operation
+        self._most_bytes = most_bytes
+        self._batches: list[pa.RecordBatch] = []
+        self._size = 0
+
+    def add(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Take rows that are on their way to the shard, and pass them on."""
+        for part in [compact(batch)] if self._most_bytes is None else parts(compact(batch)):
+            if self._most_bytes is not None and self._size + part.nbytes > self._most_bytes:
+                self.finish()
+            self._batches.append(part)
+            self._size += part.nbytes
+        return batch
+
+    def finish(self) -> None:
+        """Record what is left."""
+        if self._batches:
+            operation = self._operation(arrow_rows(self._batches))
+            self._batches, self._size = [], 0
+            self._writer.record(operation)

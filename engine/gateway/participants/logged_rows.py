@@ -1,0 +1,37 @@
+"""Rows for the log, also where only the open transaction of a connection sees them.
+
+What Arrow does not carry goes into the log as a DuckDB file, which another connection writes. That one does not see
+what an open transaction has made, and gets a copy.
+Promises and leaves to others: as `storage/rows.py`.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator, Sequence
+
+from ...storage import duck
+from ...storage.rows import Rows, arrow_carries, rows_of
+from ...types import quote_identifier
+from ..connections.carrying import bring, described
+from ..connections.transport import can_be_carried
+
+
+def logged_rows(
+    connection: duck.Connection, query: str, types: Sequence[str], *, is_open: bool, whole: bool = False
+) -> Iterator[Rows]:
+    """As `rows_of`. is_open: whether the connection is inside a transaction that may have made what the query reads."""
+    columns = described(connection, query) if is_open and not arrow_carries(types) else []
+    if not columns or not can_be_carried(columns, {}):
+        yield from rows_of(connection, query, types, whole=whole)
+        return
+    copy = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
+    beside = connection.cursor()
+    try:
+        listed = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
+        duck.execute(beside, f"CREATE TABLE {copy} ({listed})")
+        bring(beside, copy, [(connection, query)], columns)
+        yield from rows_of(beside, f"FROM {copy}", types, whole=whole)
+    finally:
+        duck.drop_table(beside, copy)
+        beside.close()

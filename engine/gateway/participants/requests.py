@@ -1,0 +1,166 @@
+"""Calls that a coordinator sends to a replication group, and how the group's local participant answers them.
+
+Writes travel as SQL. These are the calls that SQL cannot express: locks without a write, and scans of the rows that a
+transaction has inserted. To the coordinator the group is one shard, so each call here covers all local shards.
+A request is `markers.REQUEST` with one parameter: the name of the call, the table and the arguments, as one value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import TYPE_CHECKING, Any
+
+from ...errors import DataError, ProgrammingError
+from ...sharding.keys import types_of
+from ...storage.value_codec import read_value, write_value
+from ...transactions.key_locks import Purpose, Value, ValueLock
+from ...transactions.locks import Mode
+from ...types import Column, Parameters, Row
+from ..connections.carrying import described
+from ..connections.locked_rows import Key, LockedRows, lock_order
+from ..connections.table_locks import Uses
+from ..results.arrow import ArrowRows
+from ..results.result import Result
+from ..shards.aggregate_states import typed_nulls_of
+from ..shards.declarations import declared_constraints, local_constraints
+from ..shards.names import shard_table
+from .interface import Mark, Scan, Scans, ValueWait
+from .local import LocalParticipant
+from .markers import TAKES_BATCHES
+from .placed_rows import placement_sql
+from .unique_checks import takes_batches
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...transactions.waiting import IfTaken
+    from ..connections import SessionConnections
+    from ..gateway import Gateway
+
+_Scan = tuple[str, str, Mark | None]
+_Lock = tuple[str, tuple[str, str], str, Sequence[Value] | None]
+
+
+def encoded(*values: object) -> bytes:
+    """A request or an answer."""
+    parts: list[bytes] = []
+    write_value(parts, values)
+    return b"".join(parts)
+
+
+def decoded(data: bytes) -> Any:
+    """The values that `encoded` was given."""
+    return read_value(data, 0)[0]
+
+
+def answer(gateway: Gateway, connections: SessionConnections, request: bytes) -> Result:
+    """Carry out a request in the session's open transaction. Raises errors.Error."""
+    call, name, *arguments = decoded(request)
+    transactions = connections.transactions
+    transactions.check_usable()
+    key = (name[0].lower(), name[1].lower())
+    uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
+    transactions.lock_tables(lambda: uses)
+    transactions.snapshots.let_go()
+    transactions.write_sets.spill()
+    table = gateway.catalog.table(*name)
+    if table is None:
+        raise ProgrammingError(f'Table with name "{name[1]}" does not exist!', sqlstate="42P01")
+    value = _CALLS[call](_Part(gateway, LocalParticipant(gateway, connections), table), *arguments)
+    if isinstance(value, Result):
+        return value
+    return Result([Column("answer", "BLOB")], "SELECT", rows=[(encoded(value),)], rowcount=1)
+
+
+class _Part:
+    """The group's part of a distributed table. Its public methods mirror those of `Participant`."""
+
+    def __init__(self, gateway: Gateway, local: LocalParticipant, table: Table) -> None:
+        self._gateway = gateway
+        self._local = local
+        self._table = table
+        self._shards = range(len(table.placements))
+
+    def lock(self, keys: Sequence[Key] | None, shared: bool, wait: IfTaken) -> bool:
+        return all(self._local.lock(rows, shared=shared, wait=wait) for rows in self._rows(keys))
+
+    def unlock(self, keys: Sequence[Key] | None, shared: bool) -> None:
+        for rows in self._rows(keys):
+            self._local.unlock(rows, shared=shared)
+
+    def lock_table(self, mode: int, wait: IfTaken) -> None:
+        self._local.lock_table(self._table, Mode(mode), wait)
+
+    def lock_values(self, lock: _Lock, wait: ValueWait) -> bool:
+        purpose, table, name, values = lock
+        own = ValueLock(Purpose(purpose), table, name, None if values is None else frozenset(values))
+        return self._local.lock_values(self._table, self._shards, own, wait)
+
+    def definition(self) -> tuple[object, ...]:
+        """The columns with their types, the primary key, and the given name of each constraint with its text."""
+        table = self._table
+        has_names = table.constraint_names or any(one.is_named for _, one in local_constraints(table))
+        with self._gateway.asking(about_rows=False) as connection:
+            named = declared_constraints(connection, table) if has_names else []
+        columns = [(one.name, one.type) for one in table.columns]
+        return columns, table.primary_key, [(name, one.text) for one, name in named]
+
+    def typed_nulls(self) -> list[tuple[str, str]]:
+        with self._gateway.asking(about_rows=False) as connection:
+            return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
+
+    def placement(self) -> str:
+        return placement_sql(self._table) + TAKES_BATCHES * takes_batches(self._gateway, self._table)
+
+    def mark(self) -> Mark:
+        return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())
+
+    def scan(self, scan: _Scan, parameters: Parameters) -> list[Row]:
+        return self._local.scan(self._table, self._scans(Scan(*scan)), parameters)
+
+    def stream(self, scan: _Scan) -> Result:
+        with self._gateway.asking(about_rows=False) as connection:
+            columns = described(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
+        scans = self._scans(Scan(*scan))
+        batches = (batch for one in scans.items() for batch in self._local.stream(self._table, *one))
+        first = next(batches, None)
+        if first is None:
+            return Result((), "SELECT")
+        return Result(
+            columns, "SELECT", arrow=ArrowRows(first.schema, chain([first], batches)), on_close=batches.close
+        )
+
+    def _scans(self, scan: Scan) -> Scans:
+        if scan.after is None:
+            return dict.fromkeys(self._shards, scan)
+        return {
+            one: replace(scan, after=scan.after[one : one + 1]) for one in self._local.written(self._table)
+        }
+
+    def _rows(self, keys: Sequence[Key] | None) -> list[LockedRows]:
+        """Each key with its local shard. A key that does not determine its shard stands for the whole table."""
+        table, whole = self._table, LockedRows(self._table, self._table.homes)
+        if keys is None:
+            return [whole]
+        placed = [(number, key) for key in keys if (number := self._placement(key)) is not None]
+        shards = tuple(sorted({number for number, _ in placed}))
+        return [whole] * (len(keys) - len(placed)) + [
+            LockedRows(table, shards, tuple(sorted(placed, key=lock_order)))
+        ]
+
+    def _placement(self, key: Key) -> int | None:
+        strategy = self._table.strategy
+        parts = list(zip(types_of(strategy.key), key, strict=True))
+        if any(one is not None and kind.is_shared(one) for kind, one in parts):
+            return None
+        try:
+            values = [None if one is None else kind.value_of(one) for kind, one in parts]
+        except DataError:
+            return None
+        return self._table.placements[strategy.shard_of(values)]
+
+
+_CALLS: dict[str, Callable[..., object]] = {
+    name: call for name, call in vars(_Part).items() if name[0] != "_"
+}

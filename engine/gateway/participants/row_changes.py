@@ -1,0 +1,172 @@
+"""The rows that operations add to one shard of a table and remove from it, inside a DuckDB transaction.
+
+Before an operation runs, the rows that it may reach are copied. Afterwards these are read again, with all that the
+transaction has added since. DuckDB numbers the latter apart from all others, so neither step scans the table.
+Promises: no change is missed. Copies are temporary tables, which DuckDB spills when memory is short.
+Leaves to others: running the operations, and the transaction, whose rollback cleans up after an error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...parser.fingerprint import number_parameters
+from ...parser.parameters import parameters_in
+from ...storage import duck
+from ...storage.operations import Operation, apply
+from ...types import Column, quote_identifier
+from ..columns import equal_is_same, insertable_columns
+from ..composed import at_position
+from ..shards.definitions import unique_keys
+from ..shards.names import table_on
+from . import reach
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ..gateway import Gateway
+
+BEFORE_NEW_ROWS = duck.FIRST_NEW_ROW - 1
+_OLD, _TRIAL = 'temp.main."duckraft old rows"', 'temp.main."duckraft upserted rows"'
+
+
+class RowChanges:
+    """`note` each operation before it runs, read `query`, then `close`. All methods raise errors.Error.
+
+    number: of the shard file. columns: those that are wanted. has_added: whether the transaction may have rows there.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        connection: duck.Connection,
+        table: Table,
+        number: int,
+        columns: Sequence[Column],
+        *,
+        has_added: bool = False,
+    ) -> None:
+        self._gateway = gateway
+        self._connection = connection
+        self._table = table
+        self._target = table_on(number, table.schema, table.name)
+        self._has_numbers = all(one.name.lower() != "rowid" for one in table.columns)
+        self._copied = {one.name: f"c{at}" for at, one in enumerate(columns)}
+        copied = (f", {quote_identifier(name)} AS {copy}" for name, copy in self._copied.items())
+        self._kept = f"{'rowid' if self._has_numbers else 0} AS number{''.join(copied)}"
+        self._temporary: list[str] = []
+        self._only_deletes = self._has_numbers
+        self._last = BEFORE_NEW_ROWS
+        if not self._has_numbers:  # A column hides them, so all rows are compared.
+            self._create(_OLD, f"SELECT {self._kept} FROM {self._target}")
+        elif has_added:
+            last = f"SELECT system.main.max(rowid) FROM {self._target} WHERE rowid > {BEFORE_NEW_ROWS}"
+            self._last = duck.rows(connection, last)[0][0] or BEFORE_NEW_ROWS
+
+    def note(self, operation: Operation, *, has_settings: bool = True) -> None:
+        """Copy the rows that an operation may change. has_settings: whether the connection has the operation's."""
+        if not self._has_numbers:
+            return
+        reached = self._reach(number_parameters(operation.sql))
+        self._only_deletes &= reached.are_gone
+        if reached.rows is None:
+            return
+        rows = f"SELECT {self._kept} FROM {reached.rows}"
+        if _OLD in self._temporary or not self._only_deletes:
+            self._create(_OLD, f"SELECT {self._kept} FROM {self._target} LIMIT 0")
+            is_first = f"number <= {self._last} AND number NOT IN (SELECT number FROM {_OLD})"
+            sql = f"{reached.prefix}\nINSERT INTO {_OLD} FROM ({rows}\n) WHERE {is_first}"
+        else:
+            self._temporary.append(_OLD)
+            sql = f"CREATE OR REPLACE TEMP TABLE {_OLD} AS {reached.prefix}\n{rows}"
+        parameters, settings = (
+            parameters_in(sql, operation.parameters),
+            () if has_settings else operation.settings,
+        )
+        with at_position(None):
+            apply(self._connection, replace(operation, sql=sql, parameters=parameters, settings=settings))
+
+    def query(self, columns: Sequence[Column]) -> str:
+        """One for the net changes of some of the columns, each after its weight: 1 if it was added, -1 if removed."""
+        names = [f"v{at}" for at in range(len(columns))]
+
+        def select(weight: int, sources: Iterable[str]) -> str:
+            casts = (
+                f"CAST({sql} AS {one.type})" for sql, one in zip(sources, columns, strict=True)
+            )  # For states.
+            values = "".join(f", {cast} AS {name}" for cast, name in zip(casts, names, strict=True))
+            return f"SELECT CAST({weight} AS BIGINT) AS weight{values} FROM"
+
+        new, old = select(1, _names(columns)), select(-1, (self._copied[one.name] for one in columns))
+        parts = [] if self._only_deletes else [f"{new} {self._target}"]
+        if self._has_numbers and parts:
+            parts[0] += f" WHERE rowid > {self._last}"
+            if _OLD in self._temporary:
+                parts.append(f"{new} {self._target} WHERE rowid IN (SELECT number FROM {_OLD})")
+        if _OLD in self._temporary:
+            parts.append(f"{old} {_OLD}")
+        if len(parts) == 1 and columns:
+            return parts[0]
+        exact = [
+            f"system.main.encode(CAST({name} AS VARCHAR))"
+            for name, one in zip(names, columns, strict=True)
+            if not equal_is_same(one.type, is_collated=True)
+        ]
+        return (
+            f"SELECT {', '.join(['CAST(system.main.sum(weight) AS BIGINT) AS weight', *names])}"
+            f" FROM ({' UNION ALL '.join(parts)}) GROUP BY {', '.join([*names, *exact]) or '()'}"
+            " HAVING system.main.sum(weight) <> 0"
+        )
+
+    def close(self) -> None:
+        """Drop the copies."""
+        while self._temporary:
+            duck.execute(self._connection, f"DROP TABLE {self._temporary.pop()}")
+
+    def _create(self, name: str, query: str) -> None:
+        if name not in self._temporary:
+            duck.execute(self._connection, f"CREATE OR REPLACE TEMP TABLE {name} AS {query}")
+            self._temporary.append(name)
+
+    def _reach(self, sql: str) -> reach.Reach:
+        if reach.verb_of(sql) != "INSERT":
+            return reach.of_change(sql, self._target)
+        return (
+            reach.Reach(None)
+            if reach.only_adds(sql)
+            else reach.of_upsert(sql, self._target, self._conflicts())
+        )
+
+    def _conflicts(self) -> reach.Conflicts:
+        insertable = {one.column.name.lower(): one for one in insertable_columns(self._gateway, self._table)}
+        keys = self._gateway.shared(_UniqueKeys).of(self._connection, self._table)
+        keyed = {name.lower() for key in keys for name in key}
+        if not keyed <= insertable.keys():
+            return reach.Conflicts(keys, frozenset(), None)
+        names = ", ".join(_names([one.column for one in insertable.values()]))
+        self._create(_TRIAL, f"SELECT {names} FROM {self._target} LIMIT 0")
+        return reach.Conflicts(keys, frozenset(name for name in keyed if insertable[name].default), _TRIAL)
+
+
+class _UniqueKeys:
+    """Those that DuckDB enforces, for one version of the catalog: listing them takes longer than an upsert."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: tuple[int, dict[tuple[str, str], list[tuple[str, ...]]]] = (-1, {})
+
+    def of(self, connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
+        catalog = self._gateway.catalog
+        if catalog.pending is not None:
+            return unique_keys(connection, table)
+        version, known = self._known
+        if version != catalog.version:
+            self._known = _, known = catalog.version, {}
+        if table.key not in known:
+            known[table.key] = unique_keys(connection, table)
+        return known[table.key]
+
+
+def _names(columns: Sequence[Column]) -> list[str]:
+    return [quote_identifier(one.name) for one in columns]

@@ -1,0 +1,87 @@
+"""One DML statement on the shards of a local table, with its local keys enforced."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Table, UniqueKey
+from ...errors import ProgrammingError
+from ...lazy import regex
+from ...parser.insert import parse_insert
+from ...storage.rows import ROWS_NAME
+from ...transactions.keyed_writes import effect_of
+from ...transactions.mapped_keys import mapped_key
+from ...types import Parameters
+from ..composed import Composed, in_statement
+from ..results.result import Result
+from .reach import verb_of
+from .statements import run_whole
+from .unique_checks import check_keys
+from .upserts import as_merge, check_upsert
+
+if TYPE_CHECKING:
+    from ...transactions.writer import ShardWriter
+    from ..connections import SessionConnections
+    from ..gateway import Gateway
+
+_MAY_RESOLVE = regex(r"(?i)\b(?:conflict|replace|ignore)\b")
+
+
+class ShardStatement:
+    """A statement for any shard of its table. All methods raise errors.Error.
+
+    sql: what the shards run and the WAL gets. no_rows: an empty relation like `ROWS_NAME`, if the text reads that.
+    """
+
+    def __init__(
+        self, gateway: Gateway, table: Table, text: Composed, parameters: Parameters, no_rows: str = ROWS_NAME
+    ) -> None:
+        self.sql = text.sql
+        self._gateway = gateway
+        self._table = table
+        self._text = text
+        self._parameters = parameters
+        self._bindable = self.sql.replace(ROWS_NAME, no_rows, 1)
+        self._resolved: Sequence[UniqueKey] = ()
+        may_resolve = table.local_keys and _MAY_RESOLVE.search(self.sql) and verb_of(self.sql) == "INSERT"
+        if may_resolve and (parts := parse_insert(self.sql)) is not None and parts.resolves:
+            with in_statement(text):
+                self.sql, self._resolved = as_merge(gateway, table, self._bindable, parts, parameters)
+
+    @property
+    def is_merged(self) -> bool:
+        """Whether it is an upsert that runs as a MERGE."""
+        return bool(self._resolved)
+
+    def run(
+        self, connections: SessionConnections, writer: ShardWriter, *, returning: bool, suffix: str = ""
+    ) -> Result:
+        """Run it without checking the keys. suffix: a RETURNING clause that is not logged."""
+        try:
+            with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
+                text = self._text if sql == self._text.sql else Composed(((sql, None),))
+                return run_whole(
+                    connections, writer.connection, text, self._parameters, "", returning=returning
+                )
+        except ProgrammingError:
+            if self.is_merged:
+                with in_statement(self._text):
+                    check_upsert(self._gateway, self._table, self._bindable + suffix, self._parameters)
+            raise
+
+    def check(self, writer: ShardWriter, rows: int) -> None:
+        """Raise IntegrityError if it has violated a local key, after it has written so many rows."""
+        table = self._table
+        if not rows or not (keys := table.local_keys):
+            return
+        effect = effect_of(self.sql)
+        updates_key = writer.keyed.updates_key(table.key, effect)
+
+        def may_violate(key: UniqueKey) -> bool:
+            if effect.inserts and not (key in self._resolved and key.is_plain):
+                return True
+            is_set = effect.sets is None or not effect.sets.isdisjoint(mapped_key(table, key).words)
+            return updates_key and (is_set or key.kind == "INDEX")  # An index may be on a generated column.
+
+        check_keys(writer, table, list(filter(may_violate, keys)), rows)

@@ -1,0 +1,35 @@
+"""DML that DuckDB runs as a whole on one connection."""
+
+from __future__ import annotations
+
+from ...storage import duck
+from ...storage.returning import run_returning
+from ...types import Parameters
+from ..composed import Composed, execute_whole, in_statement
+from ..connections import SessionConnections
+from ..results.result import Result
+
+
+def run_whole(
+    connections: SessionConnections,
+    connection: duck.Connection,
+    text: Composed,
+    parameters: Parameters,
+    verb: str,
+    *,
+    returning: bool,
+) -> Result:
+    """Run a change on one of the session's connections. verb: of the tag. Raises errors.Error."""
+    if not returning:
+        execute_whole(connection, text, parameters)
+        return counted(connection, verb)
+    with in_statement(text):
+        columns, rows = run_returning(connection, text.sql, parameters, connections.wants_exact)
+    return Result(columns, f"{verb} {len(rows)}", rows=rows, rowcount=len(rows))
+
+
+def counted(connection: duck.Connection, verb: str) -> Result:
+    """The result of a change without RETURNING that DuckDB ran."""
+    row = duck.guarded(connection.fetchone)
+    count = row[0] if row is not None and isinstance(row[0], int) else 0
+    return Result((), f"{verb} {count}", rowcount=count)

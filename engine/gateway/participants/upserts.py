@@ -1,0 +1,208 @@
+"""INSERT … ON CONFLICT as the MERGE that it means, for shards that have no DuckDB key to find the conflicts by.
+
+It behaves as in DuckDB: of several new rows with one key the first counts, and a bare name means a column of the
+target. The MERGE is what the WAL gets. Errors in the statement are those that DuckDB reports for the user's text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Table, UniqueKey
+from ...errors import NotSupportedError
+from ...lazy import dataclass
+from ...parser.constraints import with_columns
+from ...parser.dml import without_schema
+from ...parser.fingerprint import number_parameters
+from ...parser.insert import InsertParts
+from ...parser.reader import Reader
+from ...parser.target import find_target
+from ...storage import duck
+from ...types import Parameters, quote_identifier
+from ..columns import Described, described_columns, stand_in
+from ..composed import Composed, check, numbered_from
+from ..shards.names import user_table
+
+if TYPE_CHECKING:
+    from ..gateway import Gateway
+
+_POSITION = '"duckraft position"'
+WHOLE_ROW = "system.main.struct_pack(*COLUMNS(*))"
+"""`SELECT t FROM t` would call a user's macro of this name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Resolution:
+    """The clauses that follow the rows of an upsert. sets: empty for DO NOTHING. returning: without its keyword."""
+
+    sets: str = ""
+    condition: str | None = None
+    returning: str | None = None
+
+
+def merge_sql(
+    table: Table, parts: InsertParts, columns: Sequence[str], rows: str, on: str, resolution: Resolution
+) -> str:
+    """Return the MERGE of an upsert. rows: a relation with the new rows, whole. columns: those to insert, quoted.
+
+    The new row is one column, `excluded`, so that a bare name means a column of the target.
+    """
+    condition = f" AND ({resolution.condition}\n)" if resolution.condition else ""
+    matched = f"WHEN MATCHED{condition} THEN UPDATE SET {resolution.sets}\n" if resolution.sets else ""
+    values = ", ".join(f"excluded.{name}" for name in columns)
+    returning = f" RETURNING {resolution.returning}" if resolution.returning else ""
+    clauses = f"{matched}WHEN NOT MATCHED THEN INSERT ({', '.join(columns)}) VALUES ({values}){returning}"
+    rest, new = f"ON {on} {without_schema(clauses, table.schema, table.name)}", "excluded"
+    if any(column.name.lower() == new for column in table.columns):
+        new = '"duckraft excluded"'
+        rest = _requalified(rest, new)
+    return (
+        f"{parts.prefix}MERGE INTO {user_table(table)} AS {quote_identifier(parts.alias or table.name)}"
+        f' USING (SELECT {WHOLE_ROW} AS {new} FROM {rows}) AS "duckraft new" {rest}'
+    )
+
+
+def _requalified(sql: str, name: str) -> str:
+    """Return a text with another name in place of the qualifier `excluded`."""
+    reader = Reader(sql)
+    for at, one in reversed(list(enumerate(reader.lexemes))):
+        if one.identifier.lower() == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
+            sql = sql[: one.start] + name + sql[one.end :]
+    return sql
+
+
+def same_key(
+    table: Table,
+    alias: str,
+    parts: Sequence[str],
+    condition: str = "",
+    compared: Callable[[int, str], str] = lambda _, part: part,
+) -> str:
+    """Return the condition that a row of the table and `excluded` have the same value of a key."""
+    sides = [
+        {one.name.lower(): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
+        for side in (quote_identifier(alias), "excluded")
+    ]
+    terms = [
+        " = ".join(compared(at, with_columns(part, side)) for side in sides) for at, part in enumerate(parts)
+    ]
+    return " AND ".join(terms + [with_columns(condition, side) for side in sides if condition])
+
+
+def replacing(columns: Sequence[str], key: Sequence[str]) -> str:
+    """Return the assignments of an INSERT OR REPLACE of these columns, on a table with this unique key."""
+    unique = {name.lower() for name in key}
+    quoted = [quote_identifier(name) for name in columns if name.lower() not in unique]
+    return ", ".join(f"{name} = excluded.{name}" for name in quoted)
+
+
+def as_merge(
+    gateway: Gateway, table: Table, sql: str, parts: InsertParts, parameters: Parameters
+) -> tuple[str, Sequence[UniqueKey]]:
+    """Return an upsert as a shard runs it, and the keys whose conflicts it resolves. Raises errors.Error."""
+    described = described_columns(gateway, table)
+    names = [one.column.name for one in described.insertable]
+    keys, resolution = _clauses(table, parts, parts.columns or names)
+    rows = _whole_rows(table, described, parts)
+    if not keys or rows is None:
+        check_upsert(gateway, table, sql, parameters)
+        raise NotSupportedError(
+            f'this form of ON CONFLICT is not supported for table "{table.name}"',
+            hint="Name the columns of one unique key after ON CONFLICT.",
+        )
+    for key in keys[1:]:
+        taken = f"FROM {user_table(table)} AS stored WHERE {same_key(table, 'stored', key.parts)}"
+        rows = f"(FROM {rows} AS excluded WHERE NOT EXISTS ({taken}))"
+    for key in keys if parts.listed_rows != 1 else ():
+        is_first = f"system.main.row_number() OVER (PARTITION BY {', '.join(key.parts)} ORDER BY {_POSITION} ASC) = 1"
+        rows = f"(FROM {rows} QUALIFY {' OR '.join([is_first, *(f'{part} IS NULL' for part in key.parts)])})"
+    on = same_key(table, parts.alias or table.name, keys[0].parts)
+    return merge_sql(table, parts, list(map(quote_identifier, names)), rows, on, resolution), keys
+
+
+def check_upsert(gateway: Gateway, table: Table, sql: str, parameters: Parameters) -> None:
+    """Raise what DuckDB finds wrong with an upsert, by binding it to an empty table that has the keys."""
+    text, name = number_parameters(sql), quote_identifier(table.name)
+    _, start, end = find_target(text) or ((), 0, 0)
+    bound = Composed(((text[:start], 0), (f"temp.{name}", None), (text[end:], end)))
+    described = described_columns(gateway, table)
+    with gateway.asking(about_rows=False) as connection, stand_in(connection, table, described, name):
+        for at, key in enumerate(table.local_keys):
+            duck.execute(connection, f"CREATE UNIQUE INDEX key_{at} ON temp.{name} ({', '.join(key.parts)})")
+        with numbered_from(sql):
+            check(connection, bound, parameters)
+
+
+def listed_values(parts: InsertParts) -> list[list[str | None]] | None:
+    """Return the expressions of an INSERT's rows, with None for DEFAULT; or None unless it has a plain VALUES list."""
+    reader = Reader(parts.query)
+    return None if parts.by_name or reader.word(0) != "VALUES" else reader.rows(1)
+
+
+def _clauses(
+    table: Table, parts: InsertParts, given: Sequence[str]
+) -> tuple[Sequence[UniqueKey], Resolution]:
+    """Return the keys that an upsert is about, which are none if it is wrong, and what it does about conflicts."""
+    reader, keys = Reader(parts.tail), table.local_keys
+
+    def text(start: int, end: int) -> str:
+        return "" if (piece := reader.piece(start, end)) is None else piece.text
+
+    end = reader.end if (returning := reader.find(0, "RETURNING")) is None else returning
+    resolution, do = Resolution(returning=text(end + 1, reader.end)), reader.find(0, "DO", end=end)
+    if (do is None) == (parts.verb == "INSERT INTO"):
+        return (), resolution
+    if do is not None and do > 2:
+        named = set(map(str.lower, reader.names(3, do - 1) or ()))
+        keys = tuple(key for key in keys if set(map(str.lower, key.columns)) == named)[:1]
+    if parts.ignores:
+        return keys if do in (None, end - 2) else (), resolution
+    if len(keys) != 1:
+        return (), resolution
+    if do is None:
+        return keys, replace(resolution, sets=replacing(given, keys[0].columns) or replacing(given, ()))
+    where = reader.find(do, "WHERE", end=end) or end
+    resolution = replace(resolution, sets=text(do + 3, where), condition=text(where + 1, end))
+    is_whole = (
+        resolution.sets
+        and (reader.word(do + 1), reader.word(do + 2)) == ("UPDATE", "SET")
+        and where != end - 1
+    )
+    return keys if is_whole else (), resolution
+
+
+def _whole_rows(table: Table, described: Described, parts: InsertParts) -> str | None:
+    """Return a relation with the new rows as the table would store them, or None if they do not fit its columns."""
+    known = {one.column.name.lower(): one for one in described.insertable}
+    given = list(map(str.lower, parts.columns or known))
+    if len(known.keys() & given) != len(given):
+        return None
+
+    def typed(name: str, value: str | None) -> str:
+        value, column = value or known[name].default or "NULL", known[name].column
+        if described.like:  # The type of an aggregate state cannot be written.
+            like = f"(SELECT {quote_identifier(column.name)} FROM {user_table(table)} LIMIT 0)"
+            return f"system.main.cast_to_type({value}, {like})"
+        return f"CAST({value} AS {column.type})"
+
+    query = parts.query
+    if parts.is_values:
+        rows = listed_values(parts)
+        if not rows or any(len(row) != len(given) for row in rows):
+            return None
+        query = "VALUES " + ", ".join(f"({', '.join(map(typed, given, row))})" for row in rows)
+    values = {name: f"given.c{at}" for at, name in enumerate(given)}
+    columns = [
+        f"{typed(name, values.get(name))} AS {quote_identifier(known[name].column.name)}" for name in known
+    ]
+    columns += [f"system.main.row_number() OVER () AS {_POSITION}"] * (parts.listed_rows != 1)
+    aliases = ", ".join(f"c{at}" for at in range(len(given)))
+    whole = f"(SELECT {', '.join(columns)} FROM ({query}\n) AS given({aliases}))"
+    generated = [
+        f"{sql} AS {quote_identifier(name)}"
+        for name, sql in described.generated.items()
+        if name.lower() in f"{parts.tail} {[key.parts for key in table.local_keys]}".lower()
+    ]
+    return f"(SELECT *, {', '.join(generated)} FROM {whole})" if generated else whole

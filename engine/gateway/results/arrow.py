@@ -1,0 +1,314 @@
+"""The rows of a result as Arrow, of the types that DuckDB's own client exports.
+
+Where the rows wait in DuckDB they leave it as Arrow, batch by batch, and never become Python values. Rows that are
+Python values already, since they were made here, were read in part or had to make room for another statement, are made
+Arrow of: an INTERVAL then has no months, and a TIMESTAMP_NS no nanoseconds, because those values have none.
+Promises: one batch is in memory at a time, besides what a reader keeps.
+Leaves to others: who may be cancelled, and what ends with the rows (`result.py`); types that must come back as they
+were (`connections/transport.py`).
+"""
+
+from __future__ import annotations
+
+import datetime
+import re
+import tempfile
+import uuid
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.types as kinds
+
+from ...errors import NotSupportedError
+from ...storage import duck, interruption
+from ...storage.converting import exported_schema
+from ...storage.directory import file_error
+from ...types import Column, Row
+from .row_source import ARROW_BATCH_ROWS
+
+_INFINITE = {"infinity": 1, "-infinity": -1}
+_UNIT = re.compile(r"(-?\d+) (year|month|day)")
+_CLOCK = re.compile(r"(-?)(\d+):(\d\d):(\d\d)(?:\.(\d{1,6}))?")
+_CANNOT = "could not buffer the rows of an open result"
+
+
+class ArrowRows:
+    """Rows that come as Arrow.
+
+    batches: the rows. close: called by `close`. connection: on which they wait, if they do. waits: whether
+    they are still to come from elsewhere, such as a server.
+    """
+
+    def __init__(
+        self,
+        schema: pa.Schema,
+        batches: Iterator[pa.RecordBatch],
+        close: Callable[[], None] = lambda: None,
+        connection: duck.Connection | None = None,
+        *,
+        waits: bool = False,
+    ) -> None:
+        self.schema = schema
+        self.connection = connection
+        self.waits = waits or connection is not None
+        self._batches = batches
+        self._close = close
+        self._ahead: deque[pa.RecordBatch] = deque()
+
+    @property
+    def rows_ahead(self) -> int:
+        """How many were read ahead, and not given out yet."""
+        return sum(batch.num_rows for batch in self._ahead)
+
+    def pass_through(
+        self, passing: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
+    ) -> None:
+        """Have the batches, of which none was read yet, come by way of something that sees them all."""
+        self._batches = passing(self.schema, self._batches)
+
+    def read(self, count: int) -> pa.RecordBatch | None:
+        """One to `count` more rows; None at the end. Raises errors.Error."""
+        if not self._ahead and self.keep(1):
+            return None
+        batch = self._ahead.popleft()
+        if batch.num_rows > count:
+            self._ahead.appendleft(batch.slice(count))
+            return batch.slice(0, count)
+        return batch
+
+    def keep(self, count: int) -> bool:
+        """Read at least `count` rows ahead. Returns whether that was all. Raises errors.Error."""
+        rows = self.rows_ahead
+        while rows < count:
+            batch = next(self._batches, None)
+            if batch is None:
+                return True
+            if batch.num_rows:
+                self._ahead.append(batch)
+                rows += batch.num_rows
+        return False
+
+    def close(self) -> None:
+        """The connection is free again; what was not read ahead is given up. Closing twice is fine."""
+        self._batches = iter(())
+        close, self._close = self._close, lambda: None
+        close()
+
+
+def open_rows(
+    connection: duck.Connection,
+    relation: duck.Relation,
+    columns: Sequence[Column],
+    sql: str,
+    failure: Callable[[], Exception | None],
+    *,
+    is_exact: bool = False,
+) -> ArrowRows:
+    """Run a relation of a connection. columns: what the rows are to have. sql: what runs, for positions of errors.
+
+    failure: the error behind the one that the connection raises, if there is one. is_exact: as `Always` has it. Raises
+    errors.Error.
+    """
+    reader = duck.open_export(connection, relation, ARROW_BATCH_ROWS, sql, is_exact=is_exact)
+    return _rows_of(reader, connection, columns, sql, failure)
+
+
+def open_plain_rows(
+    connection: duck.Connection, sql: str, failure: Callable[[], Exception | None]
+) -> tuple[tuple[Column, ...], ArrowRows]:
+    """As `open_rows` with `is_exact`, for a query whose types need no checks; and its columns. Raises errors.Error."""
+    columns, reader = duck.open_plain_export(connection, sql, ARROW_BATCH_ROWS)
+    return columns, _rows_of(reader, connection, columns, sql, failure)
+
+
+def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
+    """All rows that wait on a connection which `duck.is_exporting`, brought into memory. Raises errors.Error."""
+    reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)
+    return _rows_of(reader, connection, columns, sql, lambda: None)
+
+
+def _rows_of(
+    reader: pa.RecordBatchReader,
+    connection: duck.Connection,
+    columns: Sequence[Column],
+    sql: str,
+    failure: Callable[[], Exception | None],
+) -> ArrowRows:
+    names = [column.name for column in columns]
+    schema = reader.schema
+    is_renamed = schema.names != names
+    if is_renamed:
+        schema = pa.schema([field.with_name(name) for field, name in zip(schema, names, strict=True)])
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        while True:
+            try:
+                batch = duck.guarded(reader.read_next_batch, sql)
+            except StopIteration:
+                return
+            except Exception as error:
+                raise failure() or error from None
+            yield pa.RecordBatch.from_arrays(batch.columns, schema=schema) if is_renamed else batch
+
+    return ArrowRows(schema, batches(), reader.close, connection)
+
+
+def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
+    """Move the rows that are left into a file without a name in a directory. Raises errors.Error."""
+    try:
+        file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  (it lives as long as the rows)
+        try:
+            with pa.ipc.new_stream(file, rows.schema) as writer:
+                while (batch := rows.read(ARROW_BATCH_ROWS)) is not None:
+                    interruption.check()
+                    writer.write_batch(batch)
+            file.seek(0)
+        except BaseException:
+            file.close()
+            raise
+        return ArrowRows(rows.schema, iter(pa.ipc.open_stream(file)), file.close)
+    except OSError as error:
+        raise file_error(error, _CANNOT) from None
+
+
+def rows_of_values(
+    columns: Sequence[Column], fetch: Callable[[int], list[Row]], size: int, zone: str = ""
+) -> ArrowRows:
+    """Arrow of rows that are Python values. fetch: gives up to so many more. zone: as in `exported_schema`.
+
+    Raises errors.Error.
+    """
+    schema = exported_schema(tuple(columns), zone)
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        while rows := fetch(size):
+            arrays = [
+                array_of([row[at] for row in rows], field.type, columns[at])
+                for at, field in enumerate(schema)
+            ]
+            yield pa.RecordBatch.from_arrays(arrays, schema=schema)
+
+    return ArrowRows(schema, batches())
+
+
+def array_of(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
+    """An array of Python values as DuckDB's client gives them. Raises NotSupportedError."""
+    try:
+        if kinds.is_dictionary(kind):
+            return pa.array(values, kind.value_type).dictionary_encode().cast(kind)
+        return pa.array(_converted(values, _converter(kind)), kind)
+    except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
+        raise NotSupportedError(
+            f"cannot convert column {column.name} of type {column.type} to Arrow after its values were "
+            f"fetched: {error}",
+            hint="Request Arrow before fetching rows and before running the next statement in this session.",
+        ) from None
+
+
+_Converter = Callable[[Any], Any] | None
+"""Makes of a value that is not NULL what pyarrow takes; None where it takes the value as it is."""
+
+
+def _converted(values: Iterable[Any], convert: _Converter) -> Iterable[Any]:
+    return values if convert is None else [None if value is None else convert(value) for value in values]
+
+
+def _converter(kind: pa.DataType) -> _Converter:
+    """What pyarrow needs for values of a type."""
+    if kinds.is_struct(kind):
+        names = [field.name for field in kind]
+        parts = [_converter(field.type) for field in kind]
+        return lambda value: _struct(value, names, parts)
+    if kinds.is_map(kind):
+        key, item = _converter(kind.key_type), _converter(kind.item_type)
+        return lambda value: list(
+            zip(_converted(value.keys(), key), _converted(value.values(), item), strict=True)
+        )
+    if kinds.is_list(kind) or kinds.is_fixed_size_list(kind):
+        item = _converter(kind.value_type)
+        return None if item is None else lambda value: _converted(value, item)
+    return next((convert for fits, convert in _SCALARS if fits(kind)), None)
+
+
+def _struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> dict[str, Any]:
+    items = value.values() if isinstance(value, dict) else value
+    return {
+        name: item if item is None or convert is None else convert(item)
+        for name, item, convert in zip(names, items, parts, strict=True)
+    }
+
+
+def _text(value: Any) -> Any:
+    return str(value) if isinstance(value, uuid.UUID) else value
+
+
+def _time(value: datetime.time) -> datetime.time:
+    return value.replace(tzinfo=None)
+
+
+def _date(value: datetime.date | str) -> Any:
+    return _INFINITE[value] * (2**31 - 1) if isinstance(value, str) and value in _INFINITE else value
+
+
+def _timestamp(value: datetime.datetime | str) -> Any:
+    """An infinite moment, or one with nanoseconds, comes as a text, see `storage/returning.Texts`."""
+    if not isinstance(value, str):
+        return value
+    if value in _INFINITE:
+        return _INFINITE[value] * (2**63 - 1)
+    return pa.scalar(value).cast(pa.timestamp("ns")).value
+
+
+def _interval(value: datetime.timedelta | str) -> Any:
+    if isinstance(value, str):
+        return _printed_interval(value)
+    return pa.MonthDayNano([0, value.days, (value.seconds * 1_000_000 + value.microseconds) * 1000])
+
+
+def _printed_interval(text: str) -> Any:
+    """The interval that DuckDB prints so: `1 year 2 months 3 days 04:05:06.789`."""
+    found = {unit: int(count) for count, unit in _UNIT.findall(text)}
+    micros = 0
+    if (clock := _CLOCK.search(text)) is not None:
+        seconds = (int(clock[2]) * 60 + int(clock[3])) * 60 + int(clock[4])
+        micros = seconds * 1_000_000 + int((clock[5] or "").ljust(6, "0"))
+        micros = -micros if clock[1] else micros
+    return pa.MonthDayNano(
+        [found.get("year", 0) * 12 + found.get("month", 0), found.get("day", 0), micros * 1000]
+    )
+
+
+def _bytes(value: bytes | str) -> bytes:
+    """A BLOB as it is. A BIT, which is a text of digits: how many ones fill the first byte up, then all of them."""
+    if isinstance(value, bytes):
+        return value
+    filling = -len(value) % 8
+    digits = "1" * filling + value
+    return bytes([filling, *int(digits, 2).to_bytes(len(digits) // 8, "big")])
+
+
+def _bignum(value: Any) -> bytes:
+    """A BIGNUM as DuckDB keeps it: three bytes with its sign and length before its own; all inverted if negative."""
+    size = abs(int(value))
+    data = size.to_bytes(max((size.bit_length() + 7) // 8, 1), "big")
+    kept = (0x800000 | len(data)).to_bytes(3, "big") + data
+    return bytes(255 - byte for byte in kept) if int(value) < 0 else kept
+
+
+def _is_bignum(kind: pa.DataType) -> bool:
+    return isinstance(kind, pa.OpaqueType) and kind.type_name == "bignum"
+
+
+_SCALARS: tuple[tuple[Callable[[pa.DataType], bool], Callable[[Any], Any]], ...] = (
+    (kinds.is_string, _text),
+    (kinds.is_binary, _bytes),
+    (kinds.is_interval, _interval),
+    (kinds.is_date, _date),
+    (kinds.is_timestamp, _timestamp),
+    (kinds.is_time, _time),
+    (_is_bignum, _bignum),
+)
+"""By Arrow type, the values that pyarrow does not take from DuckDB's client as they are."""

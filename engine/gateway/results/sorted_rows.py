@@ -1,0 +1,49 @@
+"""Arrow rows in a canonical form: the same rows give the same table, in whatever order and batches they came.
+
+Promises: types and values stay as they are. It needs the memory of the rows about twice more.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+import pyarrow as pa
+
+from ...storage import duck
+from ...storage.converting import converter
+
+_BATCH_BYTES = 64 << 20
+_BATCH_ROWS = 1 << 20
+
+
+def sorted_rows(table: pa.Table) -> pa.Table:
+    """The table, sorted by all columns. Raises errors.Error."""
+    if table.num_rows < 2:
+        return table
+    order, batches = _order(table), table.to_batches()
+    starts = np.cumsum([0, *(batch.num_rows for batch in batches)])
+    # A power of two, so that a few bytes of padding more or less do not move the ends of batches.
+    step = min(
+        _BATCH_ROWS, 1 << max(0, (_BATCH_BYTES * table.num_rows // max(1, table.nbytes)).bit_length() - 1)
+    )
+    pieces = []
+    # Not `table.take`: it concatenates each column first, which fails beyond 2 GB of text.
+    for first in range(0, table.num_rows, step):
+        wanted = order[first : first + step]
+        ascending = np.sort(wanted)
+        in_batches = np.split(ascending, np.searchsorted(ascending, starts[1:-1]))
+        taken = [
+            batch.take(rows - start) for batch, rows, start in zip(batches, in_batches, starts, strict=False)
+        ]
+        pieces.append(pa.Table.from_batches(taken).take(np.searchsorted(ascending, wanted)))
+    return pa.concat_tables(pieces)
+
+
+def _order(table: pa.Table) -> np.ndarray:
+    """The positions of the rows when they are sorted. DuckDB finds them: Arrow sorts no lists or structs."""
+    names = [f"c{at}" for at in range(table.num_columns)]
+    numbered = table.rename_columns(names).append_column("position", pa.array(np.arange(table.num_rows)))
+    with converter() as connection:
+        duck.register(connection, "numbered", numbered)
+        duck.execute(connection, f"SELECT position FROM numbered ORDER BY {', '.join(names)}")
+        order: np.ndarray = duck.guarded(connection.fetchnumpy)["position"]
+    return order

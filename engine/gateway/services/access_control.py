@@ -1,0 +1,313 @@
+"""Who may log in, which roles there are, and what is recorded of them: `database.access`.
+
+Promises: a change of roles is in force for the next statement of every session. What a log-in gets to know does not
+tell whether a user exists.
+Leaves to others: the exchange of messages at log-in (`proxy/authentication.py`), which rights a statement needs
+(`executor/privileges/permission.py`), the statements that change roles (`commands/ddl/roles.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cached_property
+from threading import Lock
+from typing import TYPE_CHECKING, Protocol
+
+from ...access import closed_files
+from ...access.audit import AuditLog
+from ...access.rights import Right
+from ...access.roles import PUBLIC, RELATION, Access, Role
+from ...catalog.model import Catalog
+from ...errors import OperationalError, ProgrammingError, QueryCanceledError
+from ...lazy import dataclass
+from ...storage import duck
+from ..admission.policy import Quota
+from .sessions import Client
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
+    from ...access.verifiers import Verifier
+    from ...catalog.catalogs import Catalogs
+    from ...storage.directory import DataDirectory
+    from .cluster import Cluster
+    from .sessions import Sessions
+
+EMBEDDED = "embedded"
+"""The protocol of the program that embeds the database, which may do everything."""
+
+
+_ASK_S = 1.0
+"""How long other nodes may take to tell how many sessions a role has."""
+LOST = "terminating connection because its user was dropped or renamed, or can no longer log in"
+
+
+@dataclass(frozen=True, slots=True)
+class _Limits:
+    """statement_s: a user's STATEMENT LIMIT. writes: whether it may change or create any table."""
+
+    statement_s: float | None
+    writes: bool
+    quota: Quota
+
+
+class Guarded(Protocol):
+    """What access control needs of the gateway."""
+
+    catalogs: Catalogs
+    cluster: Cluster | None
+    directory: DataDirectory | None
+    restart_hooks: list[Callable[[], None]]
+    sessions: Sessions
+
+    @property
+    def write_lock(self) -> AbstractContextManager[object]:
+        """Held while the catalog changes."""
+
+    def asking(self) -> AbstractContextManager[duck.Connection]:
+        """A connection that belongs to no session."""
+
+
+class AccessControl:
+    """Made by the gateway. Safe for threads.
+
+    allow_files: whether remote users may use files, directories, URLs and extensions without having the right.
+    now: the time in seconds since 1970; a test may put another clock in its place.
+    """
+
+    def __init__(self, gateway: Guarded, now: Callable[[], float] = time.time) -> None:
+        self._gateway = gateway
+        self._now = now
+        self.allow_files = False
+        self._keeps_out = False
+        self._closing = Lock()
+        self._admitting = Lock()
+        self.on_lost: Callable[[], None] = lambda: None
+        """Called when some who have logged in may not be there any more; set by the server, which hangs up on them."""
+        self._counted: tuple[Access | None, bool] = (None, False)
+        self._limits: tuple[Access | None, dict[str, _Limits]] = (None, {})
+        self.of_roles = self
+        """That of the database in which roles are changed: all databases of a server have those of its main one."""
+        self._followers: set[AccessControl] = set()
+
+    def follow(self, main: AccessControl) -> None:
+        """From now on have the roles of a server's main database, its audit log, and its rule about files."""
+        self.of_roles, self.audit, self.allow_files = main, main.audit, main.allow_files
+        self.on_lost = main.on_lost
+        main._followers.add(self)
+        self._take_roles()
+
+    def stop_following(self) -> None:
+        """The database is about to close."""
+        if self.of_roles is not self:
+            with self._gateway.write_lock:
+                self.of_roles._followers.discard(self)
+
+    def _take_roles(self) -> None:
+        """Put the main database's roles in force, also if they cannot be saved: the next to open this takes them."""
+        with self._gateway.write_lock:
+            changed = self.rules.with_roles_of(self.of_roles.rules)
+            if self in self.of_roles._followers and changed != self.rules:
+                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.in_force, changed))
+
+    @property
+    def rules(self) -> Access:
+        """The roles and grants in force."""
+        return self._gateway.catalogs.in_force.access
+
+    @property
+    def has_users(self) -> bool:
+        """Whether clients must log in."""
+        rules = self.rules
+        if self._counted[0] is not rules:
+            self._counted = (rules, rules.has_users)
+        return self._counted[1]
+
+    @cached_property
+    def audit(self) -> AuditLog:
+        """What was recorded."""
+        directory = self._gateway.directory
+        return AuditLog(None if directory is None else directory.path, self._now)
+
+    def role_of(self, client: Client) -> Role | None:
+        """The role that a client has logged in as; None if that is gone, or may log in no more."""
+        role = self.rules.find_same(client.user, client.identity)
+        return role if role is not None and role.login else None
+
+    def end_lost(self) -> None:
+        """Other roles are in force: what is under way for those that are gone, or may log in no more, is undone."""
+        for member in self._gateway.sessions.members():
+            if self.is_lost(member.client):
+                member.give_up(QueryCanceledError(LOST, sqlstate="57P01"))
+        self.on_lost()
+
+    def is_lost(self, client: Client) -> bool:
+        """Whether a client has logged in as a role that is gone, or may log in no more."""
+        return bool(client.identity) and self.role_of(client) is None
+
+    def check_same(self, client: Client) -> Role:
+        """The role that a client has logged in as. Raises OperationalError (28000) as `role_of` tells None."""
+        role = self.role_of(client)
+        if role is None:
+            raise OperationalError(
+                "session user is no longer permitted to log in",
+                sqlstate="28000",
+                hint="Reconnect as a user that can log in.",
+            )
+        return role
+
+    def identity_of(self, user: str) -> str:
+        """That of the role which has this name now; empty if none has. Whoever logs in keeps it."""
+        role = self.rules.find(user) if user else None
+        return "" if role is None else role.identity
+
+    def authenticate_lookup(self, user: str) -> Verifier | None:
+        """What a password is checked with; None for whoever cannot log in, whatever the reason."""
+        role = self.rules.find(user)
+        if role is None or not role.login:
+            return None
+        if role.valid_until is not None and role.valid_until <= datetime.fromtimestamp(self._now(), UTC):
+            return None
+        return role.verifier
+
+    def admit(self, user: str, join: Callable[[], object]) -> None:
+        """Let a user in who has proved who it is. Raises OperationalError (53300) if it has too many sessions already.
+
+        join: opens its session, where those are counted: what has none would not be. In a cluster the others are asked
+        behind that, so that of two that come at the same moment on two nodes at least one sees the other.
+        """
+        role = self.rules.find(user)
+        if role is None or role.connection_limit is None or role.superuser:
+            join()
+            return
+        with self._admitting:
+            if self.sessions_of(role.identity) >= role.connection_limit:
+                raise _too_many(role)
+            join()
+            cluster = self._gateway.cluster
+            if cluster is not None:
+                elsewhere = cluster.sessions_elsewhere(role.identity, _ASK_S)
+                if elsewhere and elsewhere + self.sessions_of(role.identity) > role.connection_limit:
+                    raise _too_many(role)
+
+    def sessions_of(self, identity: str) -> int:
+        """How many sessions a role has whose clients are connected here."""
+        gateways = [one._gateway for one in (self, *self._followers.copy())]
+        clients = [member.client for gateway in gateways for member in gateway.sessions.members()]
+        # That in which conditions of its alerts are looked at is nobody's connection.
+        return sum(
+            client.identity == identity and not client.node and client.protocol != "alerts"
+            for client in clients
+        )
+
+    def check_database(self, name: str, known: Collection[str]) -> None:
+        """Raise ProgrammingError (3D000) unless a database of this name is served."""
+        if name.lower() not in {one.lower() for one in known}:
+            raise ProgrammingError(
+                f'database "{name}" does not exist',
+                sqlstate="3D000",
+                hint=f"Available databases: {', '.join(sorted(known))}.",
+            )
+
+    def may_everything(self, client: Client) -> bool:
+        """Whether nothing that a client sends needs to be looked at."""
+        if client.protocol == EMBEDDED:
+            return True
+        if not client.user:
+            return self.allow_files and not self.has_users
+        role = self.role_of(client)
+        return role is not None and role.superuser
+
+    def may_write(self, client: Client, table: tuple[str, str] | None = None) -> bool:
+        """Whether a client may change rows of a table, or for None of any: it has other ways to block writers then."""
+        if not self.has_users or self.may_everything(client):
+            return True
+        if table is None:
+            return self._limits_of(client).writes
+        return self.rules.may_write(client.user, (RELATION, *table))
+
+    def statement_limit_s(self, client: Client) -> float | None:
+        """How long a client's statements may run at most, whatever its session sets; None for any time."""
+        return self._limits_of(client).statement_s
+
+    def quota(self, client: Client) -> Quota:
+        """Return the PRIORITY and the CONCURRENCY LIMIT of a client's scans."""
+        return self._limits_of(client).quota
+
+    def _limits_of(self, client: Client) -> _Limits:
+        """Computed once for each version of the roles: every statement asks."""
+        rules, (known, limits) = self.rules, self._limits
+        if known is not rules:
+            self._limits = rules, (limits := {})
+        if (found := limits.get(client.user)) is None:
+            limit_ms = rules.statement_limit_ms(client.user)
+            relations = (one for one in (*rules.grants, *rules.owners) if one[0] == RELATION)
+            writes = any(rules.may_write(client.user, one) for one in relations)
+            writes = writes or rules.may(client.user, Right.DEFINE)
+            quota = Quota(rules.priority(client.user).value, rules.concurrency_limit(client.user))
+            found = limits[client.user] = _Limits(
+                None if limit_ms is None else limit_ms / 1000, writes, quota
+            )
+        return found
+
+    def keep_files_out(self) -> None:
+        """From now on connections can be closed to files, and what an extension has does not load it by its name."""
+        with self._closing:
+            if self._keeps_out:
+                return
+            self._close_files()
+            self._gateway.restart_hooks.append(self._close_files)
+            self._keeps_out = True
+
+    def _close_files(self) -> None:
+        with self._gateway.asking() as connection:
+            closed_files.make(connection)
+            if not self.allow_files:
+                duck.execute(connection, "SET GLOBAL autoinstall_known_extensions = false")
+                duck.execute(connection, "SET GLOBAL autoload_known_extensions = false")
+
+    def change(self, change: Callable[[Access], Access]) -> None:
+        """Put other roles and grants in force, made of those that are. Raises errors.Error."""
+        with self._gateway.write_lock:
+            catalog = self._gateway.catalogs.in_force
+            changed = change(catalog.access)
+            if changed != catalog.access:
+                self._gateway.catalogs.publish(_with_access(catalog, changed))
+        if changed.roles != catalog.access.roles:
+            self.share_roles()
+
+    def share_roles(self) -> None:
+        """Have the other databases of the server take the roles in force."""
+        for follower in self._followers.copy():
+            follower._take_roles()
+
+    def record(
+        self, client: Client, event: str, statement: str = "", outcome: str = "00000", *, session: str = ""
+    ) -> None:
+        """Write a line into the audit log. event: `statement`, `log-in` or `refused`. outcome: an SQLSTATE."""
+        about: Mapping[str, str] = {
+            "user": client.user,
+            "protocol": client.protocol,
+            "address": client.address,
+            "application": client.application,
+            "session": session,
+        }
+        self.audit.write(event, about, statement, outcome)
+
+
+def _with_access(catalog: Catalog, changed: Access) -> Catalog:
+    """The catalog with other roles and grants, whose alerts follow their owners."""
+    names = {role.identity: role.name for role in changed.roles.values()}
+    owners = {role.name: names.get(role.identity, PUBLIC) for role in catalog.access.roles.values()}
+    return replace(catalog.with_access(changed), alerts=catalog.alerts.with_owners(owners))
+
+
+def _too_many(role: Role) -> OperationalError:
+    return OperationalError(
+        f'too many connections for role "{role.name}"',
+        sqlstate="53300",
+        hint=f"The limit is {role.connection_limit}. Raise it with ALTER USER {role.name} CONNECTION LIMIT.",
+    )

@@ -1,0 +1,87 @@
+"""The definition of a table as it was declared: what its shards have, with the local keys from the catalog.
+
+The results are those that DuckDB gives for a legacy table with the same definition. So users, and nodes of earlier
+releases, cannot tell the two apart. Global and foreign keys are out of scope (`shown_keys.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import zip_longest
+
+from ...catalog.declarations import LocalDeclaration
+from ...catalog.model import KeyKind, Table, UniqueKey
+from ...parser.constraints import columns_at, is_of_table, items_of, spans_of
+from ...parser.lexer import Lexeme, significant
+from ...storage import duck
+from ...types import quote_identifier
+from .definitions import Constraint, constraints_of
+
+_PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_keywords: set[str] = set()
+
+
+def written_name(connection: duck.Connection, name: str) -> str:
+    """Return an identifier as DuckDB writes it, which is quoted only if necessary."""
+    if not _keywords:
+        found = duck.rows(connection, "SELECT keyword_name FROM system.main.duckdb_keywords()")
+        _keywords.update({word for (word,) in found})
+    return name if _PLAIN.fullmatch(name) and name.lower() not in _keywords else quote_identifier(name)
+
+
+def local_constraints(table: Table) -> list[tuple[UniqueKey, LocalDeclaration]]:
+    """Return the primary key and the unique constraints that were declared as local keys."""
+    keys = (key for key in table.unique_keys if key.kind is not KeyKind.INDEX)
+    return [(key, key.declaration) for key in keys if key.declaration]
+
+
+def key_text(connection: duck.Connection, key: UniqueKey) -> str:
+    """Return a key as DuckDB writes a table constraint."""
+    return f"{key.kind}({', '.join(written_name(connection, name) for name in key.columns)})"
+
+
+def listed_name(table: Table, key: UniqueKey) -> str:
+    """Return the name of a key in `duckdb_constraints()`, which ignores the given name of a local constraint."""
+    if key.declaration is None or key.kind is KeyKind.INDEX:
+        return key.name
+    return "_".join(
+        [table.name, *map(str.lower, key.columns), "pkey" if key.kind is KeyKind.PRIMARY else "key"]
+    )
+
+
+def declared_constraints(connection: duck.Connection, table: Table) -> list[tuple[Constraint, str]]:
+    """Return the constraints other than NOT NULL in their order, each with its given name or an empty one."""
+    stored = constraints_of(connection, table)
+    found = [(one, name or "") for one, name in zip_longest(stored, table.constraint_names[: len(stored)])]
+    for number, (key, declared) in enumerate(local_constraints(table)):
+        one = Constraint(
+            key.name, key.kind.value, key_text(connection, key), key.columns, listed_name(table, key)
+        )
+        found.insert(declared.checks_before + number, (one, key.name if declared.is_named else ""))
+    return found
+
+
+def declared_text(connection: duck.Connection, table: Table, text: str) -> str:
+    """Return the CREATE TABLE that DuckDB has written for a shard, with the local keys."""
+    keys = local_constraints(table)
+    if not keys:
+        return text
+    start, end = columns_at(text), text.rindex(")")
+    body = text[start:end]
+    items = items_of(significant(body))
+    columns = [" ".join(_column(table, body, item)) for item in items if not is_of_table(item)]
+    constraints = [body[item[0].start : item[-1].end] for item in items if is_of_table(item)]
+    for number, (key, declared) in enumerate(one for one in keys if not one[1].is_inline):
+        constraints.insert(declared.checks_before + number, key_text(connection, key))
+    return f"{text[:start]}({', '.join([*columns, *constraints])}{text[end:]}"
+
+
+def _column(table: Table, body: str, item: list[Lexeme]) -> Iterator[str]:
+    """Yield a column's definition and its inline keys. DuckDB omits the NOT NULL of a primary key."""
+    keys = [one for one in local_constraints(table) if item[0].identifier in one[0].columns]
+    is_primary = any(key.kind is KeyKind.PRIMARY for key, _ in keys)
+    omitted = spans_of(item, "NOT", "NULL") if is_primary else []
+    start, end = omitted[-1] if omitted else (item[-1].end, item[-1].end)
+    yield body[item[0].start : start].rstrip() + body[end : item[-1].end]
+    yield from sorted({key.kind for key, declared in keys if declared.is_inline})

@@ -1,0 +1,359 @@
+"""What a table is on its shards, as their DuckDB tells it: the catalog has columns and placement, DuckDB the rest.
+
+Every shard of a table has the same definition, so the first is asked; for a distributed table, its empty stand-in.
+Promises: names are found whatever their case, as DuckDB finds them.
+Leaves to others: what users see of it (`user_catalog.py`), changing it (`commands/ddl/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
+from ...lazy import dataclass
+from ...parser.constraints import index_clause, indexed_columns
+from ...parser.lexer import significant
+from ...storage import duck, shard
+from ...storage.table_info import generated_columns
+from ...transactions.writer import ShardWriter
+from ...types import quote_string
+from .names import shard_table
+from .stub_tables import DATABASE
+
+_IN_SCHEMA = "database_name = $1 AND system.main.lower(schema_name) = system.main.lower($2)"
+OF_TABLE = f"{_IN_SCHEMA} AND system.main.lower(table_name) = system.main.lower($3)"
+
+
+@dataclass(frozen=True, slots=True)
+class Constraint:
+    """A constraint of a table, or a unique index. kind, text, listed: as DuckDB has them, the last for its name."""
+
+    name: str
+    kind: str
+    text: str
+    columns: tuple[str, ...]
+    listed: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Index:
+    """An index of a table. sql: the text that makes it."""
+
+    name: str
+    sql: str
+    is_unique: bool
+    comment: str | None
+
+
+def _place(table: Table, number: int = 0) -> list[str]:
+    database = DATABASE if table.is_distributed else shard.alias(table.placements[number])
+    return [database, table.schema, table.name]
+
+
+def text_of(connection: duck.Connection, table: Table) -> str | None:
+    """The CREATE TABLE that would make it, as DuckDB writes it; None if no shard has it."""
+    # DuckDB evaluates the condition for one table at a time, and lower() takes most of that time.
+    for condition in ("database_name = $1 AND table_name = $3 AND schema_name = $2", OF_TABLE):
+        query = f"SELECT sql FROM system.main.duckdb_tables() WHERE {condition}"
+        if found := duck.rows(connection, query, _place(table)):
+            return str(found[0][0])
+    return None
+
+
+def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
+    """Return `text_of` for local tables by their keys, with at most one pass over DuckDB's catalog."""
+    if len(tables) < 2:
+        return {table.key: text_of(connection, table) for table in tables}
+    query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"
+    texts = {tuple(map(str.lower, place)): sql for *place, sql in duck.rows(connection, query)}
+    return {table.key: texts.get(tuple(map(str.lower, _place(table)))) for table in tables}
+
+
+def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
+    """(name, CREATE TABLE) of each table on each shard."""
+    return duck.rows(
+        connection,
+        "SELECT table_name, sql FROM system.main.duckdb_tables()"
+        f" WHERE system.main.starts_with(database_name, '{shard.PREFIX}')",
+    )
+
+
+def is_on(connection: duck.Connection, table: Table, number: int) -> bool:
+    """Whether shard `number` of the database has a table of this name."""
+    place = [shard.alias(number), table.schema, table.name]
+    return bool(duck.rows(connection, f"SELECT 1 FROM system.main.duckdb_tables() WHERE {OF_TABLE}", place))
+
+
+def estimated_rows(connection: duck.Connection) -> dict[tuple[int, str, str], int]:
+    """About how many rows each table has on each shard of the database: by (shard, schema, name), in lower case."""
+    found = duck.rows(
+        connection,
+        "SELECT database_name, system.main.lower(schema_name), system.main.lower(table_name), estimated_size"
+        " FROM system.main.duckdb_tables() WHERE NOT internal",
+    )
+    numbered = ((shard.number_of(database), schema, name, rows) for database, schema, name, rows in found)
+    return {(number, schema, name): rows for number, schema, name, rows in numbered if number is not None}
+
+
+def row_counts(connection: duck.Connection, table: Table) -> list[int]:
+    """The rows of each shard of a table, in one query; DuckDB answers it from its metadata."""
+    parts = [
+        f"SELECT {number}, count(*) FROM {shard_table(table, number)}"
+        for number in range(table.strategy.shard_count)
+    ]
+    found = dict(duck.rows(connection, " UNION ALL ".join(parts)))
+    return [found[number] for number in range(table.strategy.shard_count)]
+
+
+def comments_of(connection: duck.Connection, table: Table) -> dict[str, str]:
+    """The comments on its columns and, under the empty name, on itself."""
+    found = duck.rows(
+        connection,
+        "SELECT '', comment FROM system.main.duckdb_tables()"
+        f" WHERE comment IS NOT NULL AND {OF_TABLE} UNION ALL"
+        " SELECT column_name, comment FROM system.main.duckdb_columns()"
+        f" WHERE comment IS NOT NULL AND {OF_TABLE}",
+        _place(table),
+    )
+    return dict(found)
+
+
+def defaults_of(connection: duck.Connection, table: Table) -> list[str]:
+    """The defaults of its columns, as texts."""
+    found = duck.rows(
+        connection,
+        "SELECT column_default FROM system.main.duckdb_columns()"
+        f" WHERE column_default IS NOT NULL AND {OF_TABLE}",
+        _place(table),
+    )
+    return [default for (default,) in found]
+
+
+def generated_of(connection: duck.Connection, table: Table) -> list[str]:
+    """The expressions of its generated columns, which are computed whenever they are read."""
+    found = duck.rows(
+        connection,
+        f"SELECT generation_expression FROM system.main.duckdb_columns() WHERE is_generated AND {OF_TABLE}",
+        _place(table),
+    )
+    return [expression for (expression,) in found]
+
+
+def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint]:
+    """Those of a table that DuckDB keeps, but for NOT NULL, in their order."""
+    rows = duck.rows(
+        connection,
+        "SELECT constraint_type, constraint_text, constraint_column_names, constraint_name"
+        " FROM system.main.duckdb_constraints()"
+        f" WHERE constraint_type <> 'NOT NULL' AND {OF_TABLE} ORDER BY constraint_index ASC",
+        _place(table),
+    )
+    names = [*table.constraint_names, *[""] * len(rows)]
+    return [
+        Constraint(name or default_name(table.name, kind, columns), kind, text, tuple(columns), listed)
+        for (kind, text, columns, listed), name in zip(rows, names, strict=False)
+    ]
+
+
+def constraint_called(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
+    """That of a table which has this name, or else the one that DuckDB lists under it."""
+    constraints = constraints_of(connection, table)
+    by_name = {one.listed.lower(): one for one in reversed(constraints)}
+    by_name |= {one.name.lower(): one for one in reversed(constraints)}
+    return by_name.get(name.lower())
+
+
+def default_name(table: str, kind: str, columns: Sequence[str]) -> str:
+    """The name that PostgreSQL gives a constraint without one."""
+    match kind:
+        case "PRIMARY KEY":
+            return f"{table}_pkey"
+        case "CHECK":
+            return "_".join([table, *(columns if len(columns) == 1 else []), "check"])
+        case "UNIQUE":
+            return "_".join([table, *columns, "key"])
+        case _:
+            return "_".join([table, *columns, "fkey"])
+
+
+def keys_of(
+    connection: duck.Connection, table: Table, kinds: Collection[str] = ("PRIMARY KEY", "UNIQUE")
+) -> list[tuple[str, ...]]:
+    """The columns of each of its keys of these kinds that DuckDB enforces."""
+    if table.has_bare_shards:
+        return []
+    return [one.columns for one in constraints_of(connection, table) if one.kind in kinds]
+
+
+def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> list[Index]:
+    """The indexes that one shard of it has."""
+    if table.has_bare_shards:
+        return []
+    place = _place(table, number)
+    found = duck.rows(
+        connection,
+        f"SELECT index_name, sql, is_unique, comment FROM system.main.duckdb_indexes() WHERE {OF_TABLE}",
+        place,
+    )
+    return [Index(*row) for row in found]
+
+
+def unique_indexes(connection: duck.Connection, table: Table) -> list[UniqueKey]:
+    """Return the keys of the unique indexes that DuckDB enforces on a table."""
+    indexes = [index for index in indexes_of(connection, table) if index.is_unique]
+    clauses = {index.name: index_clause(index.sql, significant(index.sql)) for index in indexes}
+    return [UniqueKey(name, KeyKind.INDEX, one.columns, one.parts) for name, one in clauses.items() if one]
+
+
+def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
+    """(schema, table, text) of each index with that of its table."""
+    return duck.rows(
+        connection,
+        "SELECT DISTINCT i.schema_name, i.table_name, i.sql || t.sql FROM system.main.duckdb_indexes() i"
+        " JOIN system.main.duckdb_tables() t USING (database_name, schema_name, table_name)"
+        f" WHERE system.main.starts_with(database_name, '{shard.PREFIX}')",
+    )
+
+
+def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
+    """The columns of a table that are unique together, by constraints or by indexes."""
+    if table.has_bare_shards:
+        return []
+    indexes = [indexed_columns(index.sql) for index in indexes_of(connection, table) if index.is_unique]
+    return keys_of(connection, table) + indexes
+
+
+def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> dict[int, str]:
+    """The shards of the database that have an index of this (schema, name), each with its full name there.
+
+    Only the placements of its table count.
+    """
+    if all(table.has_bare_shards for table in catalog.tables.values()):
+        return {}
+    found = duck.rows(
+        connection,
+        "SELECT database_name, schema_name, table_name, index_name FROM system.main.duckdb_indexes()"
+        " WHERE system.main.lower(schema_name) = system.main.lower(?)"
+        " AND system.main.lower(index_name) = system.main.lower(?)",
+        list(name),
+    )
+    homes: dict[int, str] = {}
+    for database, schema, owner, index in found:
+        number, table = shard.number_of(database), catalog.tables.get((schema.lower(), owner.lower()))
+        if number is not None and table is not None and number in table.placements:
+            homes[number] = shard.qualified(number, schema, index)
+    return homes
+
+
+def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> list[Table]:
+    """The table that has an index of this (schema, name), if one has."""
+    if (owner := catalog.table_with_index(*name)) is not None:
+        return [owner]
+    found = duck.rows(
+        connection,
+        "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
+        " WHERE system.main.lower(schema_name) = system.main.lower(?)"
+        " AND system.main.lower(index_name) = system.main.lower(?)",
+        list(name),
+    )
+    return [table for key in found if (table := catalog.table(*key)) is not None]
+
+
+def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> list[tuple[int, str]]:
+    """(shard of the database, name) of the tables in a schema whose names begin so."""
+    found = duck.rows(
+        connection,
+        "SELECT database_name, table_name FROM system.main.duckdb_tables()"
+        " WHERE schema_name = ? AND system.main.starts_with(table_name, ?)",
+        [schema, prefix],
+    )
+    return [(number, name) for database, name in found if (number := shard.number_of(database)) is not None]
+
+
+def children_of(connection: duck.Connection, table: Table) -> list[str]:
+    """The names of the tables, in the same schema, whose foreign keys, as DuckDB keeps them, refer to this one."""
+    if table.has_bare_shards:
+        return []
+    found = duck.rows(
+        connection,
+        "SELECT DISTINCT table_name FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'"
+        f" AND {_IN_SCHEMA} AND system.main.lower(referenced_table) = system.main.lower($3)",
+        _place(table),
+    )
+    return [name for (name,) in found]
+
+
+def native_foreign_keys(connection: duck.Connection, table: Table) -> list[ForeignKey]:
+    """Return the foreign keys of a table that DuckDB enforces, as it does for tables of early versions."""
+    parents = duck.rows(
+        connection,
+        "SELECT referenced_table, referenced_column_names FROM system.main.duckdb_constraints()"
+        f" WHERE constraint_type = 'FOREIGN KEY' AND {OF_TABLE} ORDER BY constraint_index ASC",
+        _place(table),
+    )
+    keys = [one for one in constraints_of(connection, table) if one.kind == "FOREIGN KEY"]
+    return [
+        ForeignKey(key.name, key.columns, (table.schema, parent), tuple(columns))
+        for key, (parent, columns) in zip(keys, parents, strict=False)
+    ]
+
+
+def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
+    """Whether a shard of the table still stores rows that were deleted."""
+    stored = f"SELECT estimated_size FROM system.main.duckdb_tables() WHERE {OF_TABLE}"
+    return any(
+        duck.rows(
+            connection,
+            f"SELECT count(*) < ({stored}) FROM {shard_table(table, number)}",
+            _place(table, number),
+        )[0][0]
+        for number in range(len(table.placements))
+    )
+
+
+def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
+    """(schema, name), folded, of the tables at either end of a foreign key that DuckDB keeps."""
+    found = duck.rows(
+        connection,
+        "SELECT DISTINCT schema_name, table_name, referenced_table"
+        " FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'",
+    )
+    return {(schema.lower(), name.lower()) for schema, *names in found for name in names}
+
+
+def defaults_and_generated(
+    connection: duck.Connection, table: str
+) -> tuple[dict[str, str | None], dict[str, str]]:
+    """By column, the default or None; and by generated column its expression. table: its full name."""
+    described = duck.rows(connection, f"DESCRIBE {table}")
+    return {row[0]: row[4] for row in described}, generated_columns(connection, table, described)
+
+
+def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str]:
+    """The names, in lower case, of the columns that take NULL."""
+    described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
+    return frozenset(str(row[0]).lower() for row in described if row[2] == "YES")
+
+
+def note_change(writer: ShardWriter, change: int) -> None:
+    """Note in the shard, inside its open transaction, that it has made this change of definitions."""
+    table = f"{shard.alias(writer.number)}.duckraft.changes"
+    writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT CAST({change} AS BIGINT) AS last")
+
+
+def note_committed(writer: ShardWriter, transaction: str) -> None:
+    """Note in the reference shard, inside a transaction that has changed definitions, that it has committed."""
+    table = f"{shard.alias(writer.number)}.duckraft.committed"
+    writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT {quote_string(transaction)} AS last")
+
+
+def last_committed(connection: duck.Connection) -> str:
+    """The id that was noted so last; empty for none."""
+    if not tables_beginning(connection, "duckraft", "committed"):
+        return ""
+    return str(duck.rows(connection, f"SELECT last FROM {shard.REFERENCE_ALIAS}.duckraft.committed")[0][0])
+
+
+def last_change(connection: duck.Connection, number: int) -> int:
+    """The number of the last change of definitions that shard `number` of the database has made; 0 for none."""
+    return shard.last_change(connection, number)

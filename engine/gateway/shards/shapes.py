@@ -1,0 +1,48 @@
+"""The columns and keys of a table as the planner wants them, read from DuckDB."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...catalog.definition import ForeignKey, Shape
+from ...catalog.model import Table
+from ...parser.names import check_spelling
+from ...storage import duck, shard
+from ...storage.table_info import generated_columns
+from ...types import Column
+from .aggregate_states import as_values, has_states
+from .definitions import OF_TABLE
+from .names import shard_table
+
+
+def shape_on(connection: duck.Connection, table: Table) -> Shape:
+    """Return the columns of a table on its first shard, and the keys that DuckDB enforces there."""
+    shape = read_columns(connection, shard_table(table, 0))
+    if table.has_bare_shards:
+        return shape
+    constraints = duck.rows(
+        connection,
+        "SELECT constraint_type, constraint_column_names, referenced_table, referenced_column_names"
+        f" FROM system.main.duckdb_constraints() WHERE {OF_TABLE}",
+        [shard.alias(table.placements[0]), table.schema, table.name],
+    )
+    primary = next((tuple(names) for kind, names, _, _ in constraints if kind == "PRIMARY KEY"), ())
+    keys = tuple(tuple(names) for kind, names, _, _ in constraints if kind in ("PRIMARY KEY", "UNIQUE"))
+    foreign = tuple(
+        ForeignKey(tuple(names), parent, tuple(parent_names))
+        for kind, names, parent, parent_names in constraints
+        if kind == "FOREIGN KEY"
+    )
+    return replace(shape, primary_key=primary, keys=keys, foreign_keys=foreign)
+
+
+def read_columns(connection: duck.Connection, table: str) -> Shape:
+    """Return the shape of a DuckDB table without its keys. Raises NotSupportedError for names that are too similar."""
+    described = duck.rows(connection, f"DESCRIBE {table}")
+    generated = tuple(generated_columns(connection, table, described))
+    columns = tuple(Column(str(row[0]), str(row[1])) for row in described)
+    for number, column in enumerate(columns):
+        check_spelling(column.name, [other.name for other in columns[:number]])
+    if has_states(columns):
+        return Shape(as_values(connection, table, columns), generated=generated, has_states=True)
+    return Shape(columns, generated=generated)

@@ -1,0 +1,148 @@
+"""What this process has of a table whose rows are in groups of nodes: an empty one, and a view of that name.
+
+DuckDB lists and describes the empty one as the user's table, with its keys, defaults and indexes. The view reads it,
+so that the bound plan of a query shows which distributed tables that reads.
+Promises: who reads the view gets an error, not a table without rows.
+Leaves to others: what the statements are that make the table (`cluster/distributed/ddl/catalog_sync.py`).
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...errors import Error
+from ...lazy import logger
+from ...parser.collations import collations_in
+from ...parser.names import object_name
+from ...parser.sequences import on_shards
+from ...storage import duck
+from ...storage.shard import PREFIX
+from ...types import Column, quote_identifier, quote_string
+from .aggregate_states import typed_nulls_of
+from .binding import rows_name, view_sql
+from .names import shard_table
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from ...catalog.model import GroupedTable, Table
+
+log = logger("duckraft.recovery")
+
+DATABASE = f"{PREFIX}elsewhere"
+"""The database in memory that has the empty tables."""
+
+_CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
+ROWID = Column("rowid", "BIGINT")
+
+
+def empty_table(table: Table) -> str:
+    """The full name of the empty one."""
+    return f"{_schema(table)}.{quote_identifier(table.name)}"
+
+
+def defining_table(table: Table) -> str:
+    """The full name of a DuckDB table with the definition of a local or distributed table."""
+    return empty_table(table) if table.is_distributed else shard_table(table, 0)
+
+
+def numbered_name(table: Table) -> str:
+    """The name of `numbered_view`. That is in the schema `main`, where a temporary view can take its place."""
+    return f"{rows_name(table)} with rowid"
+
+
+def numbered_view(table: Table) -> str:
+    """The view by which a query reads a distributed table with `rowid` as its last column."""
+    return f"main.{quote_identifier(numbered_name(table))}"
+
+
+def with_rowid(table: Table) -> Table:
+    """The table as the planner sees that view."""
+    return replace(table, columns=(*table.columns, ROWID))
+
+
+def index_names(made_by: Sequence[str]) -> set[str]:
+    """The folded names of the indexes in a `GroupedTable.made_by`."""
+    return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
+
+
+def has_states(one: GroupedTable) -> bool:
+    """Whether a table has columns with aggregate states, by what `states.creating` has written."""
+    return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
+
+
+def make(connection: duck.Connection, one: GroupedTable) -> None:
+    """Make both, also in the place of those that are there. Raises errors.Error."""
+    table = one.table
+    duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
+    duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
+    with closing(connection.cursor()) as own:
+        duck.execute(own, f"SET search_path = '{DATABASE}.main,memory.main'")
+        for statements in (one.made_by, (_bare(table),)):
+            if statements and _replace(own, table, statements):
+                break
+    nulls = typed_nulls_of(connection, empty_table(table)) if has_states(one) else {}
+    for sql in view_sql(table, _refusal(one, table, nulls)):
+        duck.execute(connection, sql)
+    numbered = _refusal(one, with_rowid(table), nulls)
+    duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{numbered_view(table)} AS {numbered}")
+
+
+def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
+    """Whether these have made the empty one. Who looks meanwhile finds the old one."""
+    duck.execute(connection, "BEGIN")
+    try:
+        duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+        for index in index_names(
+            statements
+        ):  # After a rename or a rollback, an outdated table may still have it.
+            duck.execute(connection, f"DROP INDEX IF EXISTS {_schema(table)}.{quote_identifier(index)}")
+        for sql in statements:
+            duck.execute(connection, on_shards(sql))
+    except Error as error:
+        duck.execute(connection, "ROLLBACK")
+        log.warning('table "%s" is shown without its keys: %s', table.name, error)
+        return False
+    duck.execute(connection, "COMMIT")
+    return True
+
+
+def drop(connection: duck.Connection, table: Table) -> None:
+    """Take the empty one away, if there is one. Raises errors.Error."""
+    attached = duck.rows(
+        connection, "SELECT 1 FROM system.main.duckdb_databases() WHERE database_name = ?", [DATABASE]
+    )
+    if attached:
+        duck.execute(connection, f"DROP VIEW IF EXISTS memory.{numbered_view(table)}")
+        duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+
+
+def _schema(table: Table) -> str:
+    return f"{DATABASE}.{quote_identifier(table.schema)}"
+
+
+def _bare(table: Table) -> str:
+    """The statement that makes it with all that the catalog has for the planner."""
+    columns = [f"{quote_identifier(column.name)} {column.type}" for column in table.columns]
+    if table.primary_key:
+        columns.append(f"PRIMARY KEY ({', '.join(map(quote_identifier, table.primary_key))})")
+    return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
+
+
+def _refusal(one: GroupedTable, table: Table, nulls: Mapping[str, str]) -> str:
+    select = "*, rowid" if table.columns[-1] is ROWID else "*"
+    collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
+    why = quote_string(f'this statement cannot read distributed table "{table.name}"')
+    # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
+    columns = ", ".join(
+        f"system.main.cast_to_type(CAST(refusal AS {column.type}), {nulls[column.name]})"
+        if column.name in nulls
+        else f"CAST(refusal AS {column.type}){collated.get(column.name, '')}"
+        for column in table.columns
+    )
+    return (
+        f"SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"
+        f" FROM (SELECT CAST(system.main.error({why}) AS VARCHAR) AS refusal) WHERE refusal IS NULL"
+    )

@@ -1,0 +1,177 @@
+"""Looking at conditions: each is asked as a query, in a session that can only read, and for a limited time.
+
+Promises: whatever is wrong with a condition comes back as a `Look` with an error; a session that was ended is replaced
+by a new one. A condition sees what the role that owns its rule may see, and nothing else.
+Leaves to others: when to look (`watch.py`), opening sessions (`database.py`).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from typing import Any, Protocol
+
+from ...catalog.alert_rules import AlertRule
+from ...errors import Error, ProgrammingError, QueryCanceledError
+from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.sequences import draws
+from .states import Look
+
+LIMIT_S, PATIENT_LIMIT_S = 3.0, 10.0
+"""How long a look may take, and one that follows a look that was cut short."""
+
+_BEGINNING = (
+    "SET consistency = 'weak'",  # Who watches must see something above all when there is no quorum.
+    "SET default_transaction_read_only = on",
+    "SELECT 1 FROM duckraft.state",  # What is loaded late is loaded before the time counts.
+)
+"""What a session runs first."""
+_COMPARES = frozenset({"=", "==", "<", ">", "<=", ">=", "<>", "!=", "IS"})
+_JOINS = frozenset({"AND", "OR", "NOT", "IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR", "CASE"})
+_OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
+_LONGEST_TEXT = 500
+_USER_IS_GONE = "28000"
+
+
+class AskingSession(Protocol):
+    """A session of the database, as far as it is needed here."""
+
+    @property
+    def closed(self) -> bool:
+        """Whether it was ended."""
+        ...
+
+    def execute(self, sql: str) -> Any:
+        """Run one statement. Raises errors.Error."""
+        ...
+
+    def cancel(self) -> None:
+        """Stop what runs there; any thread may call it."""
+        ...
+
+    def close(self) -> None:
+        """End it."""
+        ...
+
+
+class Conditions:
+    """Used by one thread at a time, but for `cancel`. open_session: for a role; empty for the program itself."""
+
+    def __init__(self, open_session: Callable[[str], AskingSession]) -> None:
+        self._open = open_session
+        self._sessions: dict[str, AskingSession] = {}
+
+    def look(self, rule: AlertRule, *, patiently: bool = False) -> Look:
+        """Whether the condition of a rule is true now. patiently: it may take longer than usual."""
+        limit_s = PATIENT_LIMIT_S if patiently else LIMIT_S
+        try:
+            session = self._session(rule.owner)
+            session.execute(f"SET statement_timeout = '{limit_s * 1000:.0f}ms'").close()
+            ((is_true, value),) = session.execute(question(rule.condition)).fetchall()
+        except Error as error:
+            if error.sqlstate == _USER_IS_GONE and rule.owner in self._sessions:
+                self._sessions.pop(rule.owner).close()  # There may be another one of this name by now.
+            return Look(
+                error=error.message[:_LONGEST_TEXT], was_cut_short=isinstance(error, QueryCanceledError)
+            )
+        if isinstance(value, float) and not math.isfinite(value):
+            return Look(
+                error="value is not a number because of a division by zero; use nullif(…, 0) to get NULL"
+            )
+        return Look(is_true is True, None if value is None else _text(value))
+
+    def cancel(self) -> None:
+        """Stop the look that is being taken."""
+        for session in list(self._sessions.values()):
+            session.cancel()
+
+    def close(self) -> None:
+        """End the sessions."""
+        for session in self._sessions.values():
+            session.close()
+        self._sessions.clear()
+
+    def _session(self, owner: str) -> AskingSession:
+        known = self._sessions.get(owner)
+        if known is None or known.closed:
+            known = self._open(owner)
+            try:
+                for statement in _BEGINNING:
+                    known.execute(statement).fetchall()
+            except Error:
+                known.close()
+                raise
+            self._sessions[owner] = known
+        return known
+
+
+def question(condition: str) -> str:
+    """The query that tells whether a condition is true, and what it compares: in `x > 5`, that is `x`."""
+    compared = _compared(condition)
+    return f"SELECT ({condition}\n), {'NULL' if compared is None else f'({compared})'}"
+
+
+def check(condition: str, run: Callable[[str], Any]) -> None:
+    """Raise an errors.Error for a condition that can never be looked at; its position is one in the condition.
+
+    run: runs a statement for its owner.
+    """
+    if draws(condition):
+        raise ProgrammingError("alert condition cannot modify data or sequences", sqlstate="42501")
+    if not _is_one_expression(condition):
+        raise ProgrammingError("unbalanced parentheses in alert condition", sqlstate="42601")
+    try:
+        kind = run(f"DESCRIBE {question(condition)}").fetchall()[0][1]
+    except Error as error:
+        at = (error.position or 0) - len("DESCRIBE SELECT (")
+        error.position = at if 0 < at <= len(condition) else None
+        raise
+    if kind != "BOOLEAN":
+        raise ProgrammingError(
+            f"alert condition must be Boolean, not {kind}",
+            sqlstate="42804",
+            hint="Add a comparison, such as … > 5.",
+        )
+
+
+def _is_one_expression(condition: str) -> bool:
+    """Whether its parentheses match: what closes ours would make something else of the question."""
+    depth = 0
+    for lexeme in significant(condition):
+        if lexeme.kind is Kind.SYMBOL:
+            depth += (lexeme.text in _OPENING) - (lexeme.text in _CLOSING)
+        if depth < 0:
+            return False
+    return depth == 0
+
+
+def _compared(condition: str) -> str | None:
+    """What stands before the one comparison that a condition is; None if it is something else."""
+    at: Lexeme | None = None
+    for lexeme in _outside_parentheses(significant(condition)):
+        word = lexeme.upper or lexeme.text
+        if word in _COMPARES and at is None:
+            at = lexeme
+        elif word in _COMPARES or (word in _JOINS and not (word == "NOT" and at is not None)):
+            return None
+    return None if at is None else condition[: at.start].strip()
+
+
+def _outside_parentheses(lexemes: Sequence[Lexeme]) -> list[Lexeme]:
+    """Those that stand in no parentheses or brackets."""
+    found: list[Lexeme] = []
+    depth = 0
+    for lexeme in lexemes:
+        symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
+        depth -= symbol in _CLOSING
+        if depth == 0 and symbol not in _OPENING and symbol not in _CLOSING:
+            found.append(lexeme)
+        depth += symbol in _OPENING
+    return found
+
+
+def _text(value: object) -> str:
+    """A value for people: of a fraction, its first three digits."""
+    if isinstance(value, float):
+        return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
+    return str(value)[:_LONGEST_TEXT]

@@ -1,0 +1,10 @@
+"""SQL text: tokens, statement splitting, duckraft's own clauses, and statement classification.
+
+There is only a lexer (`lexer.py`), not a grammar. `split.py` splits scripts, and `classify.py` determines a statement's
+kind. `clauses.py` removes duckraft's clauses from a `CREATE TABLE` and preserves all other bytes, because DuckDB's
+error messages and positions are correct only for the user's own SQL.
+
+`insert.py` and `dml.py` parse DML, and `fingerprint.py` computes a statement's shape. `nesting.py` rejects SQL on
+which DuckDB would spend minutes without honoring an interrupt. `text_cache.py` caches whatever depends on the SQL
+alone.
+"""

@@ -1,0 +1,442 @@
+"""What kind of statement a text is, told from its first lexemes.
+
+Promises: every text gets exactly one `StatementKind`; nothing is executed and nothing has to parse. A WITH is followed
+to the statement behind it. A parenthesis or an unknown first word counts as a query, so that DuckDB judges it.
+Leaves to others: the grammar behind the first words.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from enum import StrEnum
+
+from ..lazy import dataclass
+from .advisory import may_be_advisory
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .locking import may_lock_rows
+from .names import name_at
+from .text_cache import by_text
+from .writable_ctes import changes_within
+
+
+class StatementKind(StrEnum):
+    """The kinds that take different roads through the engine."""
+
+    QUERY = "query"
+    EXPLAIN = "explain"
+    EXPLAIN_ROUTE = "explain route"
+    SHOW_CATALOG = "show catalog"
+    INSERT = "insert"
+    UPDATE = "update"
+    DELETE = "delete"
+    MERGE = "merge"
+    TRUNCATE = "truncate"
+    COPY_FROM = "copy from"
+    COPY_TO = "copy to"
+    CREATE_TABLE = "create table"
+    CREATE_DEFINITION = "create definition"
+    CREATE_INDEX = "create index"
+    CREATE_SEQUENCE = "create sequence"
+    DROP = "drop"
+    ALTER = "alter"
+    COMMENT = "comment"
+    TRANSACTION = "transaction"
+    SETTING = "setting"
+    PREPARED = "prepared"
+    FILES = "files"
+    ATTACHMENT = "attachment"
+    CHECKPOINT = "checkpoint"
+    LOCK = "lock"
+    ADVISORY = "advisory"
+    ROW_LOCKS = "row locks"
+    ADMIN = "admin"
+    ACCESS = "access"
+    PARTITIONS = "partitions"
+    SUBSCRIBE = "subscribe"
+    MATERIALIZED = "materialized view"
+    EMPTY = "empty"
+
+
+_READ_FILES = frozenset(
+    {
+        *(StatementKind.QUERY, StatementKind.CREATE_TABLE, StatementKind.INSERT, StatementKind.COPY_TO),
+        *(StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE, StatementKind.EXPLAIN),
+    }
+)
+_FILES = re.compile(r"read_(?:csv|json|ndjson)|\.(?:[ct]sv|json|jsonl|ndjson)\b", re.IGNORECASE)
+_CHARACTERS_BEFORE_VALUES = 20_000
+
+
+@dataclass(frozen=True, slots=True)
+class Classified:
+    """A kind, and where the words that gave it end.
+
+    object_kind: for CREATE and DROP what it is about (`TABLE`, `VIEW`, `MACRO`, …).
+    body_start: offset of the statement behind EXPLAIN or SHOW; 0 for the others.
+    temporary, or_replace: modifiers of CREATE. if_exists: IF EXISTS of DROP, IF NOT EXISTS of CREATE.
+    """
+
+    kind: StatementKind
+    object_kind: str = ""
+    body_start: int = 0
+    temporary: bool = False
+    or_replace: bool = False
+    if_exists: bool = False
+
+
+ADMIN_WORDS = frozenset(
+    {
+        *("HELP", "KILL", "CANCEL", "TERMINATE", "PAUSE", "RESUME", "RELOAD", "SHUTDOWN"),
+        *("FAILOVER", "DRAIN", "RESTART", "REMOVE", "CHECK", "REPAIR", "SILENCE", "TEST"),
+        *("BACKUP", "VERIFY", "RESTORE", "PROMOTE"),
+    }
+)
+"""First words of statements that are admin commands, and nothing in DuckDB."""
+
+_OF_CLUSTERS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
+"""First words of DuckDB's that begin an admin command with these behind them."""
+
+_OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
+"""First words that begin an admin command with REPLICATION GROUP or SUBSCRIPTION behind them."""
+
+_OF_VIEWS = _OF_GROUPS | {"COMMENT", "REFRESH"}
+
+_OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
+"""First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
+
+_OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
+"""First words of admin commands about the archive."""
+_ARCHIVE_SETTINGS = frozenset(
+    {"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL", "ARCHIVE_CAPTURE"}
+)
+
+_BEGIN_OF_TASKS = {
+    **dict.fromkeys(("SPLIT", "REBALANCE", "REWRITE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
+    **dict.fromkeys(("PAUSE", "RESUME", "CANCEL"), "TASK"),
+    "MERGE": "SHARDS",
+    "MOVE": "SHARD",
+    "ALTER": "TABLE",
+}
+"""First words of statements about where rows are, each with the word that must follow, if one must."""
+
+_OF_LAYOUTS = frozenset({"SHARD", "SHARDS", "REFERENCE", "COLOCATE", "ON", "MOVE"})
+"""What ALTER TABLE does that gives rows another place."""
+
+_SIMPLE = {
+    "UPDATE": StatementKind.UPDATE,
+    "DELETE": StatementKind.DELETE,
+    "MERGE": StatementKind.MERGE,
+    "INSERT": StatementKind.INSERT,
+    "TRUNCATE": StatementKind.TRUNCATE,
+    "ALTER": StatementKind.ALTER,
+    "COMMENT": StatementKind.COMMENT,
+    "BEGIN": StatementKind.TRANSACTION,
+    "START": StatementKind.TRANSACTION,
+    "COMMIT": StatementKind.TRANSACTION,
+    "END": StatementKind.TRANSACTION,
+    "ROLLBACK": StatementKind.TRANSACTION,
+    "ABORT": StatementKind.TRANSACTION,
+    "SAVEPOINT": StatementKind.TRANSACTION,
+    "RELEASE": StatementKind.TRANSACTION,
+    "HOLD": StatementKind.TRANSACTION,
+    "RESET": StatementKind.SETTING,
+    "PRAGMA": StatementKind.SETTING,
+    "USE": StatementKind.SETTING,
+    "EXECUTE": StatementKind.PREPARED,
+    "DEALLOCATE": StatementKind.PREPARED,
+    "EXPORT": StatementKind.FILES,
+    "IMPORT": StatementKind.FILES,
+    "ATTACH": StatementKind.ATTACHMENT,
+    "DETACH": StatementKind.ATTACHMENT,
+    "INSTALL": StatementKind.SETTING,
+    "LOAD": StatementKind.SETTING,
+    "PARTITIONS": StatementKind.PARTITIONS,
+    "CHECKPOINT": StatementKind.CHECKPOINT,
+    "OPTIMIZE": StatementKind.CHECKPOINT,
+    "VACUUM": StatementKind.CHECKPOINT,
+    "ANALYZE": StatementKind.CHECKPOINT,
+    "ANALYSE": StatementKind.CHECKPOINT,
+    "FORCE": StatementKind.CHECKPOINT,
+    "LOCK": StatementKind.LOCK,
+    "UNLOCK": StatementKind.LOCK,
+    "GRANT": StatementKind.ACCESS,
+    "REVOKE": StatementKind.ACCESS,
+    **dict.fromkeys(ADMIN_WORDS, StatementKind.ADMIN),
+}
+
+_BEHIND_WITH = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
+_BEGIN_QUERY = frozenset({"SELECT", "FROM", "VALUES"})
+_CREATE_MODIFIERS = frozenset({"OR", "REPLACE", "TEMP", "TEMPORARY", "UNIQUE", "PERSISTENT", "RECURSIVE"})
+_DEFINITIONS = frozenset({"VIEW", "MACRO", "FUNCTION", "TYPE", "SCHEMA", "TRIGGER"})
+CATALOG_LISTS = frozenset(
+    {
+        *("TABLES", "SHARDS", "COLUMNS", "STATISTICS", "NODES", "SERVERS"),
+        *("TRANSACTIONS", "LOCKS", "DEADLOCKS", "SESSIONS", "CLIENTS", "STATS", "POOLS", "WORKERS"),
+        *("SETTINGS", "CONFIG", "STATE", "VERSION", "LISTS", "USERS", "ROLES", "GRANTS", "AUDIT"),
+        *("MEMBERS", "LEADER", "PRIMARY", "REPLICAS", "REPLICATION", "GROUPS", "EVENTS", "CLUSTER"),
+        *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
+        *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
+        *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS", "JOBS"),
+    }
+)
+"""What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
+
+BY_NAMES = {
+    "config": "settings",
+    "workers": "pools",
+    "servers": "nodes",
+    "members": "nodes",
+    "roles": "users",
+    "cluster": "cluster_settings",
+}
+"""Words of SHOW that are not the names of the lists: pgbouncer's, what others call them, or shorter ones."""
+
+OF_THE_MOMENT = frozenset(
+    {
+        *("transactions", "locks", "deadlocks"),
+        *("sessions", "clients", "progress", "stats", "pools", "state", "lists", "audit"),
+        *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
+        *("group_replicas", "alerts", "alert_history", "tasks"),
+        *("advice", "shard_load", "node_load"),
+        *("statements", "statements_window", "slow_queries", "metrics"),
+        *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
+    }
+)
+"""Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""
+
+
+_CHANGE = re.compile(r"\s*(?:insert|update|delete)\s", re.IGNORECASE)
+
+
+def begins_as_write(text: str) -> bool:
+    """Whether a text is an INSERT, UPDATE or DELETE without a WITH or a comment before it. Costs next to nothing."""
+    return _CHANGE.match(text) is not None
+
+
+@by_text
+def classify(text: str) -> Classified:
+    """The kind of the one statement in `text`."""
+    lexemes = significant(text)
+    if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
+        return Classified(StatementKind.EMPTY)
+    first = lexemes[0].upper
+    if first in _OF_VIEWS and _is_about_materialized_view(lexemes):
+        is_build = [lexeme.upper for lexeme in lexemes[:2]] == ["REFRESH", "INCREMENTAL"]
+        return Classified(StatementKind.MATERIALIZED, object_kind="BUILD" if is_build else "")
+    if _is_about_tasks(lexemes):
+        return Classified(StatementKind.ADMIN, object_kind="TASK")
+    if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
+        return Classified(StatementKind.ADMIN)
+    if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
+        return Classified(StatementKind.ADMIN, object_kind="GROUP")
+    if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:2]] == ["SUBSCRIPTION"]:
+        return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
+    if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
+        return Classified(StatementKind.ADMIN, object_kind="DATABASE")
+    if first in _OF_ALERTS and _is_about_alerts(lexemes):
+        return Classified(StatementKind.ADMIN, object_kind="ALERT")
+    if first in _OF_ARCHIVE and _is_about_archive(lexemes):
+        return Classified(StatementKind.ADMIN, object_kind="ARCHIVE")
+    if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
+        return Classified(StatementKind.ACCESS)
+    if first == "SUBSCRIBE":
+        asks_position = [lexeme.upper for lexeme in lexemes[1:3]] in (["POSITION"], ["POSITION", "OF"])
+        return Classified(StatementKind.SUBSCRIBE, object_kind="POSITION" if asks_position else "")
+    if first in _SIMPLE:
+        return Classified(_SIMPLE[first])
+    special = {
+        "WITH": _classify_with,
+        "EXPLAIN": _classify_explain,
+        "SHOW": _classify_show,
+        "COPY": _classify_copy,
+        "CREATE": _classify_create,
+        "DROP": _classify_drop,
+        "SET": _classify_set,
+        "PREPARE": _classify_prepare,
+    }.get(first)
+    found = special(lexemes) if special is not None else Classified(StatementKind.QUERY)
+    return Classified(_kind_of_query(text)) if found.kind is StatementKind.QUERY else found
+
+
+def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
+    """Whether it gives rows another place, or is about a task that does."""
+    first = lexemes[0].upper
+    if first not in _BEGIN_OF_TASKS:
+        return False
+    words = [lexeme.upper or lexeme.text for lexeme in lexemes[:12]]
+    if first == "MOVE" and len(words) < 4:
+        return False  # A cursor may be called so.
+    if first != "ALTER":
+        return _BEGIN_OF_TASKS[first] in ("", *words[1:2])
+    found = name_at(lexemes, 4 if words[2:4] == ["IF", "EXISTS"] else 2)
+    if words[1:2] != ["TABLE"] or found is None:
+        return False
+    action, *rest = words[found[1] :] or [""]
+    return action in _OF_LAYOUTS or (
+        action in ("ADD", "DROP") and rest[:2] in (["BOUND", "("], ["VALUES", "("])
+    )
+
+
+def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
+    first, *words = (lexeme.upper for lexeme in lexemes[:4] if lexeme.upper not in ("ON", "INCREMENTAL"))
+    return first == "REFRESH" or words[:2] == ["MATERIALIZED", "VIEW"]
+
+
+def _is_about_cluster(lexemes: list[Lexeme]) -> bool:
+    """Whether it is SET CLUSTER name, RESET CLUSTER name or ALTER NODE. A setting may be called `cluster`."""
+    second, third = ([lexeme.upper or lexeme.text for lexeme in lexemes[1:3]] + ["", ""])[:2]
+    return second == _OF_CLUSTERS[lexemes[0].upper] and third not in ("", ";", "=", "TO")
+
+
+def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
+    first, *words = (lexeme.upper for lexeme in lexemes[:4])
+    if first == "SET" or words[:1] == ["GLOBAL"]:
+        return words[:2] == ["GLOBAL", "ALERT_WEBHOOK"]
+    return words[:1] == ["ALERT"] or words == ["OR", "REPLACE", "ALERT"]
+
+
+def _is_about_archive(lexemes: list[Lexeme]) -> bool:
+    first, *words = (lexeme.upper for lexeme in lexemes[:3] if lexeme.upper != "GLOBAL")
+    if first in ("SET", "RESET"):
+        return not _ARCHIVE_SETTINGS.isdisjoint(words[:1])
+    return first != "SHOW" or words[:1] == ["COMMITS"]
+
+
+def _is_about_monitoring(lexemes: list[Lexeme]) -> bool:
+    """Whether it is RESET STATEMENTS, which is no setting."""
+    return [lexeme.upper for lexeme in lexemes[:2]] == ["RESET", "STATEMENTS"]
+
+
+def _is_about_roles(lexemes: list[Lexeme]) -> bool:
+    """Whether a CREATE, ALTER or DROP is of a role or of default privileges, or ALTER … OWNER TO."""
+    words = [lexeme.upper for lexeme in lexemes if lexeme.text != ";"]
+    return words[1:2] in (["USER"], ["ROLE"], ["GROUP"], ["DEFAULT"]) or words[-3:-1] == ["OWNER", "TO"]
+
+
+def _kind_of_query(text: str) -> StatementKind:
+    """A query, or one that may take locks, as changes in its WITH do: whoever runs it looks closer."""
+    if changes_within(text):
+        return StatementKind.ROW_LOCKS
+    if may_be_advisory(text):
+        return StatementKind.ADVISORY
+    return StatementKind.ROW_LOCKS if may_lock_rows(text) else StatementKind.QUERY
+
+
+def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
+    """The words behind the first that stand in no parentheses, in capitals."""
+    index = 1
+    while index < len(lexemes):
+        if lexemes[index].text == "(" and lexemes[index].kind is Kind.SYMBOL:
+            closing = matching_parenthesis(lexemes, index)
+            if closing is None:
+                return
+            index = closing
+        else:
+            yield lexemes[index].upper
+        index += 1
+
+
+def _classify_with(lexemes: list[Lexeme]) -> Classified:
+    """A WITH is what follows its common table expressions."""
+    for word in _words_outside(lexemes):
+        if word in _BEHIND_WITH:
+            return Classified(_SIMPLE[word])
+        if word in _BEGIN_QUERY:
+            break  # What follows may have columns that are called like statements.
+    return Classified(StatementKind.QUERY)
+
+
+def _classify_explain(lexemes: list[Lexeme]) -> Classified:
+    index = 1
+    if index < len(lexemes) and lexemes[index].upper == "ROUTE":
+        start = lexemes[index + 1].start if len(lexemes) > index + 1 else lexemes[index].end
+        return Classified(StatementKind.EXPLAIN_ROUTE, body_start=start)
+    if index < len(lexemes) and lexemes[index].upper in ("ANALYZE", "ANALYSE"):
+        index += 1
+    start = lexemes[index].start if index < len(lexemes) else lexemes[index - 1].end
+    return Classified(StatementKind.EXPLAIN, body_start=start)
+
+
+def _classify_show(lexemes: list[Lexeme]) -> Classified:
+    # DuckDB lists the tables of one schema.
+    words = [lexeme.upper for lexeme in lexemes[1:3]]
+    in_schema = words[1:] in (["FROM"], ["IN"]) and words[0] != "SHARDS"
+    if words == ["SHARD", "OF"] or words[:1] in (["HELP"], ["ALERT_WEBHOOK"]):
+        return Classified(StatementKind.ADMIN)
+    if words == ["SLOW", "QUERIES"]:
+        return Classified(StatementKind.SHOW_CATALOG, object_kind="slow_queries", body_start=lexemes[2].end)
+    if len(lexemes) > 1 and lexemes[1].upper in CATALOG_LISTS and not in_schema:
+        return Classified(
+            StatementKind.SHOW_CATALOG, object_kind=lexemes[1].text.lower(), body_start=lexemes[1].end
+        )
+    return Classified(StatementKind.QUERY)
+
+
+def _classify_copy(lexemes: list[Lexeme]) -> Classified:
+    if [lexeme.upper for lexeme in lexemes[1:3]] == ["FROM", "DATABASE"]:
+        return Classified(StatementKind.FILES)
+    direction = next((word for word in _words_outside(lexemes) if word in ("FROM", "TO")), "TO")
+    return Classified(StatementKind.COPY_FROM if direction == "FROM" else StatementKind.COPY_TO)
+
+
+def _classify_create(lexemes: list[Lexeme]) -> Classified:
+    index = 1
+    modifiers: set[str] = set()
+    while index < len(lexemes) and lexemes[index].upper in _CREATE_MODIFIERS:
+        modifiers.add(lexemes[index].upper)
+        index += 1
+    word = lexemes[index].upper if index < len(lexemes) else ""
+    temporary = bool(modifiers & {"TEMP", "TEMPORARY"})
+    kind = {
+        "TABLE": StatementKind.CREATE_TABLE,
+        "INDEX": StatementKind.CREATE_INDEX,
+        "SEQUENCE": StatementKind.CREATE_SEQUENCE,
+    }.get(word)
+    if kind is None:
+        # Also what DuckDB alone knows how to refuse (a misspelt CREATE) goes to the gateway.
+        kind = StatementKind.CREATE_DEFINITION if word in _DEFINITIONS else StatementKind.QUERY
+    return Classified(
+        kind,
+        object_kind=word,
+        temporary=temporary,
+        or_replace="REPLACE" in modifiers,
+        if_exists=_if_exists(lexemes, index + 1),
+    )
+
+
+def names_files(text: str, classified: Classified) -> bool:
+    """Whether a statement may name a CSV or JSON file that it reads."""
+    if classified.kind in _READ_FILES:
+        # Behind so much there are only values.
+        return _FILES.search(text, 0, _CHARACTERS_BEFORE_VALUES) is not None
+    return classified.kind is StatementKind.COPY_FROM
+
+
+def _classify_drop(lexemes: list[Lexeme]) -> Classified:
+    if len(lexemes) > 2 and lexemes[1].upper in ("MACRO", "FUNCTION") and lexemes[2].upper == "TABLE":
+        return Classified(StatementKind.DROP, object_kind="MACRO TABLE", if_exists=_if_exists(lexemes, 3))
+    word = lexemes[1].upper if len(lexemes) > 1 else ""
+    return Classified(StatementKind.DROP, object_kind=word, if_exists=_if_exists(lexemes, 2))
+
+
+def _classify_set(lexemes: list[Lexeme]) -> Classified:
+    """SET TRANSACTION, CONSTRAINTS and SESSION CHARACTERISTICS are no settings, but a variable may be called so."""
+    words = [lexeme.text if lexeme.kind is Kind.QUOTED else lexeme.upper for lexeme in lexemes[1:3]]
+    if words == ["SESSION", "CHARACTERISTICS"] or (
+        words[:1] in (["TRANSACTION"], ["CONSTRAINTS"]) and words[1:] != [""]
+    ):
+        return Classified(StatementKind.TRANSACTION)
+    return Classified(StatementKind.SETTING)
+
+
+def _classify_prepare(lexemes: list[Lexeme]) -> Classified:
+    """PREPARE TRANSACTION 'name' is no prepared statement."""
+    is_transaction = len(lexemes) > 2 and lexemes[1].upper == "TRANSACTION" and lexemes[2].kind is Kind.STRING
+    return Classified(StatementKind.TRANSACTION if is_transaction else StatementKind.PREPARED)
+
+
+def _if_exists(lexemes: list[Lexeme], index: int) -> bool:
+    words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
+    return words[:2] == ["IF", "EXISTS"] or words == ["IF", "NOT", "EXISTS"]

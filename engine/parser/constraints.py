@@ -1,0 +1,393 @@
+"""Constraints as they are written in a CREATE TABLE or an ALTER TABLE … ADD: foreign keys and unique keys, by lexemes.
+
+Promises: what is returned says where it stands in the text, so that it can be cut out of it.
+Leaves to others: all other constraints, which DuckDB reads; what the names mean (`commands/ddl`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+
+from ..errors import InternalError, NotSupportedError, ProgrammingError
+from ..lazy import dataclass
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .names import name_at
+
+_OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
+"""Words with which a constraint of the table begins, where a column would begin with its name."""
+
+_OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
+
+_NESTING = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
+ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
+"""What `ON DELETE` and `ON UPDATE` may say."""
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKeyClause:
+    """A foreign key as it is written. name: None if it has none of its own.
+
+    parent: the table that it refers to, as it is written. parent_columns: empty for the primary key. start, end: its
+    span in the text. position: where the parent's name stands, from 1.
+    """
+
+    name: str | None
+    columns: tuple[str, ...]
+    parent: tuple[str, ...]
+    parent_columns: tuple[str, ...]
+    on_delete: str
+    on_update: str
+    deferrable: bool
+    deferred: bool
+    start: int
+    end: int
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class UniqueClause:
+    """A unique or primary key as it is written. start, end: its span in the text. timing: that of DEFERRABLE and
+    its like, at its end; empty without."""
+
+    name: str | None
+    columns: tuple[str, ...]
+    start: int
+    end: int
+    is_primary: bool = False
+    deferrable: bool = False
+    deferred: bool = False
+    timing: tuple[int, int] = (0, 0)
+
+
+@dataclass(frozen=True, slots=True)
+class IndexClause:
+    """What follows the table's name in a CREATE INDEX.
+
+    columns: an empty name for each part that is an expression. parts: all as SQL, without ASC and its like. condition:
+    what stands behind WHERE, which begins at `end` of the text; empty without one.
+    """
+
+    columns: tuple[str, ...]
+    parts: tuple[str, ...]
+    condition: str
+    end: int
+
+
+def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
+    """The parts of a parenthesis, cut at its own commas."""
+    items: list[list[Lexeme]] = [[]]
+    depth = 0
+    for lexeme in lexemes:
+        symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
+        depth += _NESTING.get(symbol, 0)
+        if symbol == "," and depth == 1:
+            items.append([])
+        elif not (symbol == "(" and depth == 1):
+            items[-1].append(lexeme)
+    return items
+
+
+def columns_at(sql: str) -> int:
+    """Where the parenthesis with the columns begins in a CREATE TABLE; names may have parentheses, too."""
+    return next(lexeme.start for lexeme in significant(sql) if lexeme.text == "(")
+
+
+def without_foreign_keys(sql: str) -> str:
+    """A CREATE TABLE without its foreign keys. Raises errors.Error."""
+    start = columns_at(sql)
+    return sql[:start] + cut_foreign_keys(sql[start:])[0]
+
+
+def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[ForeignKeyClause]]:
+    """The columns and constraints of a table without their foreign keys, and these.
+
+    text: from the opening parenthesis on. blanks: these take the place of the keys, so that all else stays in its
+    place. Raises errors.Error.
+    """
+    found: list[ForeignKeyClause] = []
+    pieces: list[str] = []
+    position = 0
+    items = items_of(significant(text))
+    for number, item in enumerate(items):
+        for clause in foreign_keys_in(item):
+            start, end = clause.start, clause.end
+            if is_of_table(item) and number:  # With the comma before it.
+                start = items[number - 1][-1].end
+            elif is_of_table(item) and len(items) > 1:
+                end = items[1][0].start
+            pieces += [
+                text[position:start].rstrip() if not blanks else text[position:start],
+                " " * (end - start) * blanks,
+            ]
+            position = end
+            found.append(clause)
+    return "".join([*pieces, text[position:]]), found
+
+
+def constraint_names(text: str) -> tuple[str, ...]:
+    """The names of the constraints of a table, but for NOT NULL, in their order; empty for one without a name.
+
+    text: from the opening parenthesis on.
+    """
+    return tuple(name for item in items_of(significant(text)) for name in names_in(item))
+
+
+def names_in(item: list[Lexeme]) -> list[str]:
+    """The names of the constraints in one part of a definition, as `constraint_names` has them."""
+    names: list[str] = []
+    for index in _outermost(item):
+        if item[index].upper not in ("PRIMARY", "UNIQUE", "CHECK", "REFERENCES"):
+            continue
+        start = index
+        if item[index].upper == "REFERENCES" and is_of_table(item):
+            start = next((at for at in range(index) if item[at].upper == "FOREIGN"), index)
+        names.append(_name_before(item, start)[0] or "")
+    return names
+
+
+def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
+    """Return where these keywords begin a constraint in one part of a table definition."""
+    return [
+        (item[at].start, item[at + len(words) - 1].end)
+        for at in _outermost(item)
+        if tuple(one.upper for one in item[at : at + len(words)]) == words and item[at - 1].upper != "IS"
+    ]
+
+
+def behind_name(sql: str, word: str) -> str:
+    """Return what follows the name after a keyword, in a statement that DuckDB has written."""
+    lexemes = significant(sql)
+    found = name_at(lexemes, [lexeme.upper for lexeme in lexemes].index(word) + 1)
+    if found is None:
+        raise InternalError(f"no name follows {word} in {sql}")
+    return sql[lexemes[found[1]].start :].rstrip("; \n")
+
+
+def indexed_columns(sql: str) -> tuple[str, ...]:
+    """The columns of a CREATE INDEX as DuckDB writes it; empty names for expressions."""
+    lexemes = significant(sql.rstrip("; "))
+    opening = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
+    parts = [[one for one in item if one.text not in ("(", ")")] for item in items_of(lexemes[opening:])]
+    return tuple(part[0].identifier if len(part) == 1 else "" for part in parts)
+
+
+def is_of_table(item: list[Lexeme]) -> bool:
+    """Whether a part of a definition is a constraint, and no column."""
+    return bool(item) and item[0].upper in _OF_TABLE
+
+
+def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
+    """Those of one part of a definition: of a column, or a constraint of the table. Raises errors.Error."""
+    for index in _outermost(item):
+        if item[index].upper != "REFERENCES":
+            continue
+        start = index
+        columns: tuple[str, ...] = (item[0].identifier,)
+        if is_of_table(item):
+            start = next((at for at in range(index) if item[at].upper == "FOREIGN"), index)
+            columns, behind = _columns(item, start + 2)
+            if behind != index:
+                raise _syntax_error(item[index])
+        name, start = _name_before(item, start)
+        yield _clause(item, index, name, columns, start)
+
+
+def unique_in(item: list[Lexeme]) -> UniqueClause | None:
+    """The first UNIQUE of a part of a definition."""
+    return next((clause for clause in unique_keys_in(item) if not clause.is_primary), None)
+
+
+def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
+    """The unique and primary keys of a part of a definition. Raises ProgrammingError."""
+    for index in _outermost(item):
+        is_primary = [lexeme.upper for lexeme in item[index : index + 2]] == ["PRIMARY", "KEY"]
+        if item[index].upper != "UNIQUE" and not is_primary:
+            continue
+        name, start = _name_before(item, index)
+        columns: tuple[str, ...] = (item[0].identifier,)
+        behind = index + 1 + is_primary
+        if is_of_table(item):
+            columns, behind = _columns(item, behind)
+        deferrable, deferred, at = _timing(item, behind)
+        end = item[at - 1].end
+        timing = (item[behind - 1].end, end)
+        yield UniqueClause(name, columns, item[start].start, end, is_primary, deferrable, deferred, timing)
+
+
+def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tuple[str, list[UniqueClause]]:
+    """The columns and constraints of a table without some of their unique keys, and these. Raises errors.Error.
+
+    text: from the opening parenthesis on. The columns of a primary key that goes stay NOT NULL.
+    """
+    items = items_of(significant(text)[:-1])
+    by_item = [[clause for clause in unique_keys_in(item) if is_cut(clause)] for item in items]
+    found = [clause for clauses in by_item for clause in clauses]
+    required = {name.lower() for clause in found if clause.is_primary for name in clause.columns}
+    written: list[str] = []
+    for item, clauses in zip(items, by_item, strict=True):
+        if item and not (clauses and is_of_table(item)):
+            own = blanked(text, [(clause.start, clause.end) for clause in clauses])[
+                item[0].start : item[-1].end
+            ]
+            is_required = not is_of_table(item) and item[0].identifier.lower() in required
+            written.append(own + " NOT NULL" * (is_required and not spans_of(item, "NOT", "NULL")))
+    return f"({', '.join(written)})" if found else text, found
+
+
+def without_timing(text: str) -> str:
+    """The columns and constraints of a table with blanks for DEFERRABLE and its like behind unique keys."""
+    return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
+
+
+def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
+    """A text with blanks in these places, so that all else stays in its place."""
+    for start, end in spans:
+        text = text[:start] + " " * (end - start) + text[end:]
+    return text
+
+
+def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
+    """That of a CREATE INDEX, or the target of an ON CONFLICT; None if it has no parenthesis.
+
+    lexemes: from behind the table's name, or CONFLICT, to its end.
+    """
+    opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
+    closing = None if opening is None else matching_parenthesis(lexemes, opening)
+    if closing is None:
+        return None
+    columns: list[str] = []
+    parts: list[str] = []
+    for item in items_of(lexemes[opening:closing]):
+        while len(item) > 1 and item[-1].upper in _OF_ORDER:
+            item.pop()
+        if not item:
+            return None
+        bare = [lexeme for lexeme in item if lexeme.text not in ("(", ")")]
+        is_column = (
+            len(bare) == 1
+            and bare[0].kind in (Kind.WORD, Kind.QUOTED)
+            and item[0].text in ("(", bare[0].text)
+        )
+        columns.append(bare[0].identifier if is_column else "")
+        parts.append(bare[0].text if is_column else f"({sql[item[0].start : item[-1].end]})")
+    rest = [lexeme for lexeme in lexemes[closing:] if lexeme.text != ";"]
+    where = next((at for at, lexeme in enumerate(rest[:-1]) if lexeme.upper == "WHERE"), None)
+    if where is None:
+        return IndexClause(tuple(columns), tuple(parts), "", len(sql))
+    return IndexClause(
+        tuple(columns), tuple(parts), f"({sql[rest[where + 1].start : rest[-1].end]})", rest[where].start
+    )
+
+
+def with_columns(expression: str, written: Mapping[str, str]) -> str:
+    """An expression in which some columns are written otherwise. written: SQL, by their names in lower case."""
+    lexemes = significant(expression)
+    for at in reversed(range(len(lexemes))):
+        one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
+        # A field of a struct, a type or a function may have a column's name.
+        is_other = before in (".", "::", "AS") or [next_.text for next_ in lexemes[at + 1 : at + 2]] == ["("]
+        if one.kind in (Kind.WORD, Kind.QUOTED) and not is_other and one.identifier.lower() in written:
+            expression = expression[: one.start] + written[one.identifier.lower()] + expression[one.end :]
+    return expression
+
+
+def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
+    """Read DEFERRABLE and its like: whether a key is deferrable, whether deferred, and the index behind them."""
+    deferrable = deferred = False
+    while True:
+        words = [lexeme.upper for lexeme in item[at : at + 2]]
+        if words == ["NOT", "DEFERRABLE"]:
+            at += 2
+        elif words[:1] == ["DEFERRABLE"]:
+            deferrable, at = True, at + 1
+        elif words in (["INITIALLY", "DEFERRED"], ["INITIALLY", "IMMEDIATE"]):
+            deferred = words[1] == "DEFERRED"
+            deferrable, at = deferrable or deferred, at + 2
+        else:
+            return deferrable, deferred, at
+
+
+def _outermost(item: list[Lexeme]) -> Iterator[int]:
+    """The indexes of the lexemes that stand in no parenthesis."""
+    depth = 0
+    for index, lexeme in enumerate(item):
+        symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
+        depth -= symbol in (")", "]")
+        if depth == 0 and (index > 0 or is_of_table(item)):
+            yield index
+        depth += symbol in ("(", "[")
+
+
+def _name_before(item: list[Lexeme], index: int) -> tuple[str | None, int]:
+    """The name that `CONSTRAINT name` gives what stands at `index`, and where all of it begins."""
+    if index >= 2 and item[index - 2].upper == "CONSTRAINT":
+        return item[index - 1].identifier, index - 2
+    return None, index
+
+
+def _columns(item: list[Lexeme], opening: int) -> tuple[tuple[str, ...], int]:
+    """The names between parentheses, and the index behind them. Raises ProgrammingError."""
+    closing = matching_parenthesis(item, opening) if opening < len(item) else None
+    if closing is None:
+        raise _syntax_error(item[min(opening, len(item) - 1)])
+    names = item[opening + 1 : closing : 2]
+    if not names or any(comma.text != "," for comma in item[opening + 2 : closing : 2]):
+        raise _syntax_error(item[opening])
+    return tuple(name.identifier for name in names), closing + 1
+
+
+def _clause(
+    item: list[Lexeme], index: int, name: str | None, columns: tuple[str, ...], start: int
+) -> ForeignKeyClause:
+    """Read on from REFERENCES, which stands at `index`."""
+    found = name_at(item, index + 1)
+    if found is None:
+        raise _syntax_error(item[index])
+    parent, at = found
+    parent_columns: tuple[str, ...] = ()
+    if at < len(item) and item[at].text == "(":
+        parent_columns, at = _columns(item, at)
+    actions = {"DELETE": "NO ACTION", "UPDATE": "NO ACTION"}
+    deferrable = deferred = False
+    while at < len(item):
+        words = [lexeme.upper for lexeme in item[at : at + 4]]
+        if words[:1] == ["ON"] and words[1:2] and words[1] in actions:
+            action = next((one for one in ACTIONS if one.split() == words[2 : 2 + len(one.split())]), None)
+            if action is None:
+                raise _syntax_error(item[min(at + 2, len(item) - 1)])
+            actions[words[1]] = action
+            at += 2 + len(action.split())
+        elif words[:2] == ["MATCH", "SIMPLE"]:
+            at += 2
+        elif words[:1] == ["MATCH"]:
+            raise NotSupportedError(
+                "only MATCH SIMPLE is supported for foreign keys",
+                hint="Omit MATCH. Use a CHECK constraint to require that all or none of the columns are NULL.",
+                position=item[at].start + 1,
+            )
+        elif (timing := _timing(item, at))[2] > at:
+            deferrable, deferred, at = timing
+        else:
+            break
+    return ForeignKeyClause(
+        name,
+        columns,
+        parent,
+        parent_columns,
+        actions["DELETE"],
+        actions["UPDATE"],
+        deferrable,
+        deferred,
+        item[start].start,
+        item[at - 1].end,
+        item[index + 1].start + 1,
+    )
+
+
+def _syntax_error(lexeme: Lexeme) -> ProgrammingError:
+    return ProgrammingError(
+        f'syntax error at or near "{lexeme.text}"',
+        sqlstate="42601",
+        position=lexeme.start + 1,
+        hint="FOREIGN KEY (column, …) REFERENCES table (column, …)",
+    )

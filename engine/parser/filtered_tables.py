@@ -1,0 +1,140 @@
+"""The places where a query reads a table only under equalities, so that other rows may be left out of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..lazy import dataclass
+from .equalities import Equalities, equalities
+from .lexer import Kind
+from .names import name_at
+from .reader import Reader
+from .text_cache import by_text
+
+_ENDS_WHERE = frozenset(
+    {
+        "GROUP",
+        "HAVING",
+        "WINDOW",
+        "QUALIFY",
+        "ORDER",
+        "LIMIT",
+        "OFFSET",
+        "FETCH",
+        "UNION",
+        "EXCEPT",
+        "INTERSECT",
+    }
+)
+_JOINS = frozenset({"JOIN", "INNER", "LEFT", "CROSS"})
+_SEES_OTHER_ROWS = frozenset(
+    {
+        "describe",
+        "summarize",
+        "rowid",
+        "sample",
+        "tablesample",
+        "positional",
+        "asof",
+        "nearest",
+        "pivot",
+        "unpivot",
+        "match_recognize",
+        "stats",
+    }
+)
+
+
+@dataclass(frozen=True, slots=True)
+class FilteredTable:
+    """The first table of a FROM clause. start, end: the span of its name. equal: what WHERE requires of it."""
+
+    name: tuple[str, ...]
+    start: int
+    end: int
+    has_alias: bool
+    equal: Equalities
+
+
+@by_text
+def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
+    """Return those of a query whose parameters are numbered, in the order of its text."""
+    reader = Reader(sql)
+    words = [lexeme.identifier.lower() for lexeme in reader.lexemes]
+    if not _SEES_OTHER_ROWS.isdisjoint(words):
+        return ()
+    found = (_after_from(reader, at) for at in _from_clauses(reader))
+    return tuple(
+        one for one in found if one is not None and not _is_ambiguous(reader, words, one.name[-1].lower())
+    )
+
+
+def _from_clauses(reader: Reader) -> Iterator[int]:
+    """Yield the index of each FROM, except inside a select list: the text of a subquery there may name a column."""
+    listing: int | None = None
+    for at in range(reader.end):
+        is_from = reader.word(at) == "FROM" and reader.word(at - 1) not in ("DISTINCT", "DELETE")
+        if listing is not None and reader.depths[at] < listing + is_from:
+            listing = None
+        if listing is None and is_from:
+            yield at
+        elif listing is None and reader.word(at) == "SELECT":
+            listing = reader.depths[at]
+
+
+def _is_ambiguous(reader: Reader, words: list[str], name: str) -> bool:
+    """Return whether a table's name may also be that of a CTE, or qualifies a column together with its schema."""
+    has_with = "with" in words
+    return any(
+        (has_with and words[at - 1] in ("with", "recursive", ",") and reader.symbol(at + 1) != ".")
+        or reader.symbol(at - 1) == reader.symbol(at + 1) == "."
+        for at in range(1, reader.end)
+        if words[at] == name
+    )
+
+
+def _after_from(reader: Reader, at: int) -> FilteredTable | None:
+    if (found := name_at(reader.lexemes, at + 1)) is None:
+        return None
+    name, after = found
+    start, end, depth = reader.lexemes[at + 1].start, reader.lexemes[after - 1].end, reader.depths[at]
+    projected = _projected(reader, at) if reader.symbol(after) == ")" else set()
+    is_projected = bool(projected)
+    after, depth = after + is_projected, depth - is_projected
+    alias, after = _alias(reader, after)
+    is_joined = reader.word(after) in _JOINS or reader.symbol(after) == ","
+    where = _next(reader, after, depth, {"WHERE", *_ENDS_WHERE}) if is_joined else after
+    if reader.word(where) != "WHERE" or (is_projected and not alias):
+        return None
+    qualifiers = [(alias or name[-1]).lower()] + [""] * (not is_joined)
+    equal = equalities(reader, where + 1, _next(reader, where, depth, _ENDS_WHERE), qualifiers)
+    if is_projected:  # Any other name is an alias, or a column of an outer query.
+        equal = {column: values for column, values in equal.items() if column in projected}
+    return FilteredTable(name, start, end, bool(alias) and not is_projected, equal) if equal else None
+
+
+def _projected(reader: Reader, at: int) -> set[str]:
+    """Return the columns if a FROM ends `FROM (SELECT a, b FROM`, which is how a distributed query scans."""
+    select = at - 2
+    while select > 0 and reader.symbol(select) == ",":
+        select -= 2
+    is_first = select > 1 and (reader.word(select - 2), reader.symbol(select - 1)) == ("FROM", "(")
+    names = reader.names(select + 1, at) if is_first and reader.word(select) == "SELECT" else None
+    return set(map(str.lower, names or ()))
+
+
+def _alias(reader: Reader, at: int) -> tuple[str, int]:
+    at += reader.word(at) == "AS"
+    is_name = at < reader.end and reader.lexemes[at].kind in (Kind.WORD, Kind.QUOTED)
+    if not is_name or reader.word(at) in ("WHERE", "RIGHT", "FULL", "NATURAL", "SEMI", "ANTI", *_JOINS):
+        return "", at
+    return reader.lexemes[at].identifier, at + 1
+
+
+def _next(reader: Reader, start: int, depth: int, words: frozenset[str] | set[str]) -> int:
+    """Return the index of the next of these keywords in the same query, or of that query's end."""
+    for at in range(start, reader.end):
+        is_keyword = reader.word(at) in words and reader.symbol(at - 1) != "."
+        if reader.depths[at] < depth or (reader.depths[at] == depth and is_keyword):
+            return at
+    return reader.end

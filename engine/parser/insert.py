@@ -1,0 +1,311 @@
+"""INSERT and COPY … FROM taken apart, by their lexemes.
+
+Promises: the parts are the user's own text. What is not one of the known forms gives None, and DuckDB judges the text.
+"""
+
+from __future__ import annotations
+
+from ..lazy import dataclass
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .names import name_at
+from .reader import Reader, assignments
+from .text_cache import by_text
+
+
+@dataclass(frozen=True, slots=True)
+class InsertParts:
+    """An INSERT in pieces.
+
+    verb: `INSERT INTO`, `INSERT OR REPLACE INTO` or `INSERT OR IGNORE INTO`. prefix: a leading WITH.
+    columns: as listed, or None. by_name: BY NAME. query: what gives the rows, with any leading WITH; is_values: it is a
+    VALUES list or DEFAULT VALUES. tail: ON CONFLICT and RETURNING; returning: whether there is one.
+    body: from behind the target's name to the tail, for an INSERT into a table of another name; body_start: its offset.
+    listed_rows: how many a VALUES list has, where they may be in conflict with others; else 0.
+    """
+
+    verb: str
+    prefix: str
+    name: tuple[str, ...]
+    alias: str | None
+    columns: tuple[str, ...] | None
+    by_name: bool
+    query: str
+    is_values: bool
+    body: str
+    body_start: int
+    tail: str
+    returning: bool
+    listed_rows: int
+
+    @property
+    def resolves(self) -> bool:
+        """Whether it says what becomes of rows in conflict with others."""
+        return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
+
+    @property
+    def updates_several(self) -> bool:
+        """Whether it updates rows in conflict, and may have more than one row for them."""
+        updates = self.verb == "INSERT OR REPLACE INTO" or self._conflict_word == "UPDATE"
+        return updates and (not self.is_values or self.listed_rows > 1)
+
+    @property
+    def ignores(self) -> bool:
+        """Whether rows in conflict are left out."""
+        return self.verb == "INSERT OR IGNORE INTO" or self._conflict_word == "NOTHING"
+
+    @property
+    def _conflict_word(self) -> str:
+        """What stands behind the DO of ON CONFLICT; an empty string without one."""
+        reader = Reader(self.tail)
+        do = reader.find(0, "DO") if reader.word(0) == "ON" else None
+        return "" if do is None else reader.word(do + 1)
+
+
+@dataclass(frozen=True, slots=True)
+class CopyParts:
+    """A COPY … FROM in pieces. file: the SQL expression of the file. options: (name, SQL text of the value) pairs.
+
+    name_end, file_start: the offsets where the table's name ends and the file begins.
+    """
+
+    name: tuple[str, ...]
+    columns: tuple[str, ...] | None
+    file: str
+    options: tuple[tuple[str, str], ...]
+    name_end: int
+    file_start: int
+
+
+@dataclass(frozen=True, slots=True)
+class ConflictUpdate:
+    """ON CONFLICT DO UPDATE in pieces. target: the columns of the conflict, or None. columns: those that it sets.
+
+    sets: the text behind SET. condition: that behind its WHERE; returning: that behind RETURNING.
+    """
+
+    target: tuple[str, ...] | None
+    columns: tuple[str, ...]
+    sets: str
+    condition: str | None
+    returning: str | None
+
+
+def parse_conflict(tail: str) -> ConflictUpdate | None:
+    """Take the tail of an INSERT apart, if it is an ON CONFLICT DO UPDATE."""
+    reader = Reader(tail)
+    do = reader.find(0, "DO")
+    if do is None or reader.word(do + 1) != "UPDATE" or reader.word(do + 2) != "SET":
+        return None
+    target = reader.names(3, do - 1) if reader.symbol(2) == "(" else None
+    returning = reader.find(do, "RETURNING")
+    end = reader.end if returning is None else returning
+    where = reader.find(do, "WHERE", end=end)
+    set_end = end if where is None else where
+    assigned = assignments(reader, do + 3, set_end)
+    if assigned is None:
+        return None
+
+    def text_of(start: int, stop: int) -> str | None:
+        piece = reader.piece(start, stop)
+        return None if piece is None else piece.text
+
+    return ConflictUpdate(
+        target,
+        assigned[0],
+        text_of(do + 3, set_end) or "",
+        None if where is None else text_of(where + 1, end),
+        None if returning is None else text_of(returning + 1, reader.end),
+    )
+
+
+def without_conflict_target(text: str) -> str:
+    """An INSERT with a column for a target of ON CONFLICT that DuckDB cannot parse: a constraint, or expressions.
+
+    Such a one only names a key, and is never computed. Its WHERE stays.
+    """
+    parts = parse_insert(text) if "CONFLICT" in text.upper() else None
+    if parts is None:
+        return text
+    reader, tail_at = Reader(parts.tail), text.rindex(parts.tail)
+    do = reader.find(0, "DO") if reader.word(0) == "ON" else None
+    if do is None or do == 2:
+        return text
+    behind = reader.find(2, "WHERE", end=do) or do
+    if reader.symbol(2) == "(" and reader.names(3, behind - 1) is not None:
+        return text
+    start, end = (tail_at + reader.lexemes[at].start for at in (2, behind))
+    return text[:start] + "(a)".ljust(end - start) + text[end:]
+
+
+@by_text
+def parse_insert(text: str) -> InsertParts | None:
+    """Take apart an INSERT."""
+    lexemes = significant(text)
+    index = _first_at_top(lexemes, 0, "INSERT")
+    if index is None:
+        return None
+    prefix = text[: lexemes[index].start] if index else ""
+    verb = "INSERT"
+    index += 1
+    words = [lexeme.upper for lexeme in lexemes[index : index + 2]]
+    if words in (["OR", "REPLACE"], ["OR", "IGNORE"]):
+        verb, index = f"INSERT {' '.join(words)}", index + 2
+    if _upper(lexemes, index) != "INTO":
+        return None
+    found = name_at(lexemes, index + 1)
+    if found is None:
+        return None
+    name, index = found
+    alias = None
+    if _upper(lexemes, index) == "AS" and index + 1 < len(lexemes):
+        alias, index = lexemes[index + 1].identifier, index + 2
+    body_start = index
+    by_name = False
+    if _upper(lexemes, index) == "BY" and _upper(lexemes, index + 1) in ("NAME", "POSITION"):
+        by_name, index = _upper(lexemes, index + 1) == "NAME", index + 2
+    columns, index = _column_list(lexemes, index)
+    if index >= len(lexemes):
+        return None
+    end = _tail(lexemes, index)
+    tail = text[lexemes[end].start : lexemes[-1].end] if end < len(lexemes) else ""
+    query = text[lexemes[index].start : lexemes[end - 1].end]
+    is_values = _upper(lexemes, index) in ("VALUES", "DEFAULT")
+    resolves = verb != "INSERT" or tail[:2].upper() == "ON"
+    return InsertParts(
+        verb=f"{verb} INTO",
+        prefix=prefix,
+        name=name,
+        alias=alias,
+        columns=columns,
+        by_name=by_name,
+        # A query with a WITH of its own may stand behind the other one only in parentheses.
+        query=f"{prefix}SELECT * FROM ({query}\n)" if prefix else query,
+        is_values=is_values,
+        body=text[lexemes[body_start].start : lexemes[end - 1].end],
+        body_start=lexemes[body_start].start,
+        tail=tail,
+        returning=_first_at_top(lexemes, end, "RETURNING") is not None,
+        listed_rows=_count_at_top(lexemes, index + 1, end) if is_values and resolves else 0,
+    )
+
+
+def parse_copy(text: str) -> CopyParts | None:
+    """Take apart a COPY … FROM."""
+    lexemes = significant(text)
+    found = name_at(lexemes, 1)
+    if found is None:
+        return None
+    name, index = found
+    name_end = lexemes[index - 1].end
+    columns, index = _column_list(lexemes, index)
+    if _upper(lexemes, index) != "FROM" or index + 1 >= len(lexemes):
+        return None
+    source = lexemes[index + 1]
+    index += 2
+    if source.kind is not Kind.STRING and source.kind is not Kind.PARAMETER:
+        return None
+    if _upper(lexemes, index) == "WITH":
+        index += 1
+    options = () if index == len(lexemes) else _options(text, lexemes, index)
+    if options is None:
+        return None
+    return CopyParts(name, columns, source.text, options, name_end, source.start)
+
+
+def _options(text: str, lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], ...] | None:
+    """`(FORMAT csv, HEADER, DELIMITER '|')` as pairs; an option without a value is true."""
+    if lexemes[index].text != "(":
+        return _bare_options(lexemes, index)
+    closing = matching_parenthesis(lexemes, index)
+    if closing is None or closing != len(lexemes) - 1:
+        return None
+    options: list[tuple[str, str]] = []
+    start, depth = index + 1, 0
+    for at in range(index, closing + 1):
+        symbol = lexemes[at].text if lexemes[at].kind is Kind.SYMBOL else ""
+        depth += {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}.get(symbol, 0)
+        if (symbol == "," and depth == 1) or at == closing:
+            part = lexemes[start:at]
+            if not part:
+                return None
+            value = text[part[1].start : part[-1].end] if len(part) > 1 else "true"
+            options.append((part[0].identifier.lower(), value.removeprefix("=").strip()))
+            start = at + 1
+    return tuple(options)
+
+
+def _bare_options(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], ...] | None:
+    """The same without parentheses, as PostgreSQL had it first: `CSV HEADER DELIMITER AS '|'`."""
+    options: list[tuple[str, str]] = []
+    while index < len(lexemes):
+        word = _upper(lexemes, index)
+        index += 1
+        if word == "CSV":
+            options.append(("format", "csv"))
+        elif word == "HEADER":
+            options.append(("header", "true"))
+        elif word in ("DELIMITER", "NULL", "QUOTE", "ESCAPE", "ENCODING"):
+            index += _upper(lexemes, index) == "AS"
+            if index == len(lexemes) or lexemes[index].kind is not Kind.STRING:
+                return None
+            options.append((word.lower(), lexemes[index].text))
+            index += 1
+        else:
+            return None
+    return tuple(options)
+
+
+def _upper(lexemes: list[Lexeme], index: int) -> str:
+    return lexemes[index].upper if index < len(lexemes) else ""
+
+
+def _column_list(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, ...] | None, int]:
+    """A parenthesis that holds nothing but names, if one comes next."""
+    if index >= len(lexemes) or lexemes[index].text != "(":
+        return None, index
+    closing = matching_parenthesis(lexemes, index)
+    inside = lexemes[index + 1 : closing] if closing is not None else []
+    names, commas = inside[::2], inside[1::2]
+    if closing is None or not inside or any(comma.text != "," for comma in commas):
+        return None, index
+    if _upper(inside, 0) in ("SELECT", "FROM"):
+        return None, index
+    if any(name.kind not in (Kind.WORD, Kind.QUOTED) for name in names):
+        return None, index
+    return tuple(name.identifier for name in names), closing + 1
+
+
+def _first_at_top(lexemes: list[Lexeme], index: int, word: str) -> int | None:
+    """The index of the first such word outside every parenthesis."""
+    depth = 0
+    for at in range(index, len(lexemes)):
+        if lexemes[at].kind is Kind.SYMBOL:
+            depth += {"(": 1, ")": -1}.get(lexemes[at].text, 0)
+        if depth == 0 and lexemes[at].upper == word:
+            return at
+    return None
+
+
+def _count_at_top(lexemes: list[Lexeme], start: int, end: int) -> int:
+    """How many items of a list stand there, between commas outside every parenthesis."""
+    depth, count = 0, 1
+    for lexeme in lexemes[start:end]:
+        if lexeme.kind is Kind.SYMBOL:
+            if lexeme.text == "," and depth == 0:
+                count += 1
+            depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
+    return count
+
+
+def _tail(lexemes: list[Lexeme], index: int) -> int:
+    """Where ON CONFLICT or RETURNING begins, or the end."""
+    conflict = index
+    while (at := _first_at_top(lexemes, conflict, "ON")) is not None:
+        behind = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
+        # Otherwise it is the ON of a join by a column that is called so.
+        is_named = behind.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
+        if _upper(lexemes, at + 1) == "CONFLICT" and (behind.upper() in ("DO", "(") or is_named):
+            return at
+        conflict = at + 1
+    returning = _first_at_top(lexemes, index, "RETURNING")
+    return len(lexemes) if returning is None else returning

@@ -1,0 +1,289 @@
+"""Locks in SQL, from text to a value: LOCK and UNLOCK, and SELECT … FOR UPDATE.
+
+Promises: a locking clause is cut off so that what remains is the user's own text, each character at its place; what
+is misspelt is a ProgrammingError at its place. What looks like a locking clause and is none (a column named `share` in
+`substring(x FOR share)`) is left alone.
+Leaves to others: `pg_advisory_lock()` and its like (`advisory.py`), what the statements do (`commands/locks.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from enum import StrEnum
+
+from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
+from .durations import milliseconds
+from .lexer import Kind
+from .names import name_at
+from .reader import Reader
+from .words import Words
+
+
+class Wait(StrEnum):
+    """What to do about a lock that another holds: wait for it, raise 55P03, or do without the row."""
+
+    WAIT = "wait"
+    NOWAIT = "nowait"
+    SKIP = "skip"
+
+
+class TableMode(StrEnum):
+    """The modes of LOCK TABLE, which are PostgreSQL's."""
+
+    ACCESS_SHARE = "ACCESS SHARE"
+    ROW_SHARE = "ROW SHARE"
+    ROW_EXCLUSIVE = "ROW EXCLUSIVE"
+    SHARE_UPDATE_EXCLUSIVE = "SHARE UPDATE EXCLUSIVE"
+    SHARE = "SHARE"
+    SHARE_ROW_EXCLUSIVE = "SHARE ROW EXCLUSIVE"
+    EXCLUSIVE = "EXCLUSIVE"
+    ACCESS_EXCLUSIVE = "ACCESS EXCLUSIVE"
+
+
+@dataclass(frozen=True, slots=True)
+class RowLock:
+    """One locking clause. shared: FOR SHARE, FOR KEY SHARE. tables: behind OF, aliases or names; none for all.
+
+    position: where FOR stands, from 1.
+    """
+
+    shared: bool
+    tables: tuple[str, ...]
+    wait: Wait
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class LockingSelect:
+    """A SELECT whose locking clauses were cut off. sql: the rest, with blanks in their place."""
+
+    sql: str
+    locks: tuple[RowLock, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class LockResource:
+    """LOCK RESOURCE 'name'. timeout_ms: None for the session's lock_timeout, 0 for as long as it takes.
+
+    ttl_ms: its time to live; None: it has none. token: of such a lock that is to live longer.
+    """
+
+    name: str
+    shared: bool
+    nowait: bool
+    timeout_ms: int | None
+    ttl_ms: int | None = None
+    token: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class UnlockResource:
+    """UNLOCK RESOURCE 'name'. token: of a lock with a time to live."""
+
+    name: str
+    token: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class LockTable:
+    """LOCK [TABLE] names. positions: where each name stands, from 1."""
+
+    tables: tuple[tuple[str, ...], ...]
+    positions: tuple[int, ...]
+    mode: TableMode
+    nowait: bool
+
+
+LockStatement = LockResource | UnlockResource | LockTable
+
+_LOCK_USAGE = (
+    "LOCK RESOURCE 'name' [SHARED | TTL '30s' [TOKEN n]] [NOWAIT | TIMEOUT '5s'], UNLOCK RESOURCE 'name' [TOKEN n],"
+    " or LOCK [TABLE] name [, …] [IN mode MODE] [NOWAIT]"
+)
+_STRENGTHS = (("UPDATE",), ("NO", "KEY", "UPDATE"), ("SHARE",), ("KEY", "SHARE"))
+_FOR = re.compile(r"\bfor\b", re.IGNORECASE)
+_STRENGTH = re.compile(r"\b(?:update|share)\b", re.IGNORECASE)
+_QUERY_WORDS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES"})
+
+
+def parse_lock(text: str) -> LockStatement:
+    """The statement in `text`, which begins with LOCK or UNLOCK. Raises ProgrammingError."""
+    words = Words(text, _LOCK_USAGE)
+    verb = words.name().upper()
+    statement: LockStatement
+    if verb == "UNLOCK":
+        words.expect("RESOURCE")
+        statement = UnlockResource(words.string(), _token(words))
+    elif _names_resource(words):
+        statement = _lock_resource(words)
+    else:
+        statement = _lock_table(words)
+    words.finish()
+    return statement
+
+
+def may_lock_rows(text: str) -> bool:
+    """Whether a text may have a locking clause."""
+    return "for" in text.lower() and _FOR.search(text) is not None and _STRENGTH.search(text) is not None
+
+
+def parse_row_locks(text: str) -> LockingSelect | None:
+    """A query with its locking clauses cut off; None if it has none.
+
+    Raises ProgrammingError, and NotSupportedError for a clause in a subquery.
+    """
+    if not may_lock_rows(text):
+        return None
+    reader = Reader(text)
+    clauses = list(_clauses(reader))
+    for start, _, lock in clauses:
+        if reader.depths[start] > 0:
+            raise NotSupportedError(
+                f"FOR {'SHARE' if lock.shared else 'UPDATE'} in a subquery is not supported in this statement",
+                hint="Put it at the end of the whole statement.",
+                position=lock.position,
+            )
+    return LockingSelect(without_row_locks(text), tuple(lock for *_, lock in clauses)) if clauses else None
+
+
+def without_row_locks(text: str) -> str:
+    """A statement with blanks in the place of all its locking clauses. Raises ProgrammingError."""
+    if not may_lock_rows(text):
+        return text
+    reader = Reader(text)
+    return _blanked(
+        text,
+        [(reader.lexemes[start].start, reader.lexemes[end - 1].end) for start, end, _ in _clauses(reader)],
+    )
+
+
+def locking_subquery(reader: Reader) -> tuple[int, int] | None:
+    """The parentheses around the first subquery that has a locking clause, by index. Raises ProgrammingError."""
+    for start, *_ in _clauses(reader):
+        if reader.depths[start] > 0:
+            opening = _opening(reader, start)
+            closing = reader.closing(opening)
+            return None if closing is None else (opening, closing)
+    return None
+
+
+def _clauses(reader: Reader) -> Iterator[tuple[int, int, RowLock]]:
+    """Each locking clause with the span of its lexemes."""
+    for index in range(reader.end):
+        behind = _behind_strength(reader, index)
+        if behind is not None and (reader.depths[index] == 0 or _in_query(reader, index)):
+            lock, end = _row_lock(reader, index, behind)
+            yield index, end, lock
+
+
+def _behind_strength(reader: Reader, index: int) -> int | None:
+    """The index behind `FOR UPDATE` or the like at `index`; None if nothing of the kind stands there."""
+    if reader.word(index) != "FOR":
+        return None
+    for words in _STRENGTHS:
+        behind = index + 1 + len(words)
+        if tuple(reader.word(at) for at in range(index + 1, behind)) == words:
+            return None if reader.word(behind) == "IN" else behind
+    return None
+
+
+def _in_query(reader: Reader, index: int) -> bool:
+    """Whether the innermost bracket around `index` begins with a query."""
+    opening = _opening(reader, index)
+    return reader.word(opening + 1) in _QUERY_WORDS or reader.symbol(opening + 1) == "("
+
+
+def _opening(reader: Reader, index: int) -> int:
+    depth = reader.depths[index]
+    return next((at for at in range(index - 1, -1, -1) if reader.depths[at] < depth), 0)
+
+
+def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:
+    """The locking clause at `start`, whose strength ends before `behind`, and the index behind all of it."""
+    shared = reader.word(behind - 1) == "SHARE"
+    position = reader.lexemes[start].start + 1
+    index = behind
+    tables: list[str] = []
+    if reader.word(index) == "OF":
+        while not tables or reader.symbol(index) == ",":
+            found = name_at(reader.lexemes, index + 1)
+            if found is None or len(found[0]) != 1:
+                at = reader.lexemes[min(index + 1, reader.end - 1)]
+                raise ProgrammingError(
+                    "FOR UPDATE OF must specify unqualified names of tables in the FROM clause",
+                    sqlstate="42601",
+                    position=at.start + 1,
+                )
+            tables.append(found[0][0])
+            index = found[1]
+    wait = Wait.WAIT
+    if reader.word(index) == "NOWAIT":
+        wait, index = Wait.NOWAIT, index + 1
+    elif (reader.word(index), reader.word(index + 1)) == ("SKIP", "LOCKED"):
+        wait, index = Wait.SKIP, index + 2
+    return RowLock(shared, tuple(tables), wait, position), index
+
+
+def _blanked(text: str, spans: list[tuple[int, int]]) -> str:
+    """The text with blanks over these spans, so that all else stays where it was."""
+    for start, end in spans:
+        text = text[:start] + " " * (end - start) + text[end:]
+    return text
+
+
+def _names_resource(words: Words) -> bool:
+    """Whether LOCK is followed by `RESOURCE 'name'`, not by a table that happens to be called so."""
+    ahead = words.lexemes[words.index : words.index + 2]
+    return bool(ahead) and ahead[0].upper == "RESOURCE" and (len(ahead) == 1 or ahead[1].kind is Kind.STRING)
+
+
+def _lock_resource(words: Words) -> LockResource:
+    words.expect("RESOURCE")
+    name = words.string()
+    shared = words.take("SHARED")
+    ttl_ms = _duration(words, "TTL") if not shared and words.take("TTL") else None
+    token = None if ttl_ms is None else _token(words)
+    nowait = words.take("NOWAIT")
+    timeout_ms = _duration(words, "TIMEOUT") if not nowait and words.take("TIMEOUT") else None
+    return LockResource(name, shared, nowait, timeout_ms, ttl_ms, token)
+
+
+def _duration(words: Words, name: str) -> int:
+    lexeme = words.next
+    if lexeme is not None and lexeme.kind is Kind.NUMBER:
+        words.index += 1
+        return milliseconds(lexeme.text, name)
+    return milliseconds(words.string(), name)
+
+
+def _token(words: Words) -> int | None:
+    """The number behind TOKEN, if that comes next."""
+    if not words.take("TOKEN"):
+        return None
+    lexeme = words.next
+    if lexeme is None or not (lexeme.text.isascii() and lexeme.text.isdigit()):
+        raise words.error()
+    words.index += 1
+    return int(lexeme.text)
+
+
+def _lock_table(words: Words) -> LockTable:
+    words.take("TABLE")
+    tables: list[tuple[str, ...]] = []
+    positions: list[int] = []
+    while not tables or words.take(","):
+        positions.append(words.position)
+        tables.append(words.qualified_name())
+    mode = TableMode.ACCESS_EXCLUSIVE
+    if words.take("IN"):
+        # The longest first: SHARE is the beginning of SHARE UPDATE EXCLUSIVE.
+        for mode in sorted(TableMode, key=len, reverse=True):
+            if words.take(*mode.split()):
+                break
+        else:
+            raise words.error()
+        words.expect("MODE")
+    nowait = words.take("NOWAIT")
+    return LockTable(tuple(tables), tuple(positions), mode, nowait)

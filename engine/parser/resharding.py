@@ -1,0 +1,163 @@
+"""Statements that give rows another place, and those about the tasks that do it, taken apart.
+
+Promises: what a statement has else is a ProgrammingError (42601) at its place. Values stay texts of expressions.
+Leaves to others: telling them from other statements (`classify.py`), what they mean (`cluster/resharding`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from enum import StrEnum
+
+from ..lazy import dataclass
+from .clauses import ClauseParser, ShardClause
+from .durations import milliseconds
+from .lexer import Kind
+
+Values = tuple[str, ...]
+
+
+class Verb(StrEnum):
+    """What a statement does. STEP is what the task asks of a database, and no statement for users."""
+
+    ALTER = "ALTER TABLE"
+    ADD_BOUND = "ADD BOUND"
+    DROP_BOUND = "DROP BOUND"
+    MOVE_BOUND = "MOVE BOUND"
+    MOVE_VALUES = "MOVE VALUES"
+    SPLIT = "SPLIT SHARD"
+    MERGE = "MERGE SHARDS"
+    MOVE = "MOVE SHARD"
+    REBALANCE = "REBALANCE"
+    REWRITE = "REWRITE"
+    PAUSE = "PAUSE TASK"
+    RESUME = "RESUME TASK"
+    CANCEL = "CANCEL TASK"
+    CONFIRM = "CONFIRM TASK"
+    REVERSE = "REVERSE TASK"
+    WAIT = "WAIT FOR TASK"
+    STEP = "RESHARD STEP"
+
+
+OF_TASKS = (Verb.PAUSE, Verb.RESUME, Verb.CANCEL, Verb.CONFIRM, Verb.REVERSE, Verb.WAIT)
+OF_ALTER = (Verb.ALTER, Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND, Verb.MOVE_VALUES)
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A statement; each verb has some of the fields.
+
+    numbers: of shards, or that of the task. values: a bound, or those of a directory. to_values: where a bound goes.
+    clause: of ALTER TABLE; behind TO, the group or the node. reversible_ms: None if it is not said. end: where its last
+    word ends. is_new: by AS NEW the table is to be what CREATE TABLE … AS would make of its rows with these clauses.
+    """
+
+    verb: Verb
+    table: tuple[str, ...] = ()
+    numbers: tuple[int, ...] = ()
+    values: Values = ()
+    to_values: Values = ()
+    clause: ShardClause = field(default_factory=ShardClause)
+    if_exists: bool = False
+    is_new: bool = False
+    cascades: bool = False
+    reversible_ms: int | None = None
+    is_check: bool = False
+    is_nowait: bool = False
+    end: int = 0
+
+    @property
+    def waits(self) -> bool:
+        """Whether it ends when its tasks have done what it asks for, and not when they are told."""
+        return not (self.is_check or self.is_nowait or self.verb is Verb.STEP)
+
+    @property
+    def expressions(self) -> list[str]:
+        """All that is to be worked out."""
+        listed = (*self.clause.bounds, *(entry.values for entry in self.clause.entries))
+        return [value for values in (self.values, self.to_values, *listed) for value in values]
+
+
+def parse_resharding(text: str) -> Request:
+    """Take apart a statement whose `object_kind` is TASK. Raises ProgrammingError."""
+    return _Parser(text).request()
+
+
+class _Parser(ClauseParser):
+    """fields: of the request, as far as it is read."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self.fields: dict[str, object] = {}
+
+    def request(self) -> Request:
+        verb = next((verb for verb in Verb if self.accept(*verb.split())), None)
+        if verb is None:
+            raise self.fail("a resharding statement (see HELP)")
+        if verb is Verb.STEP:
+            return Request(verb)
+        if verb in OF_TASKS:
+            self.fields["numbers"] = (self.number(),)
+        elif verb is Verb.ALTER:
+            verb = self.alteration()
+        elif verb not in (Verb.REBALANCE, Verb.REWRITE):
+            self.of_shards(verb)
+        elif self.current.text not in ("", ";") and self.current.upper not in ("CHECK", "NOWAIT"):
+            self.fields["table"] = self.qualified_name()
+        is_check = verb not in OF_TASKS and self.accept("CHECK")
+        is_nowait = not is_check and verb is not Verb.WAIT and self.accept("NOWAIT")
+        end = self.lexemes[self.index - 1].end
+        self.accept(";")
+        if self.current.text:
+            raise self.fail("the end of the statement")
+        return Request(verb, is_check=is_check, is_nowait=is_nowait, end=end, **self.fields)  # type: ignore[arg-type]
+
+    def alteration(self) -> Verb:
+        self.fields["if_exists"] = self.accept("IF", "EXISTS")
+        self.fields["table"] = self.qualified_name()
+        verb = self.of_bounds_or_entries()
+        if verb is not None:
+            return verb
+        self.fields["clause"] = self.clauses()
+        self.fields["is_new"] = self.accept("AS", "NEW")
+        self.fields["cascades"] = self.accept("CASCADE")
+        if self.accept("REVERSIBLE"):
+            self.expect("FOR")
+            if self.current.kind is not Kind.STRING:
+                raise self.fail("a time such as '10min'")
+            self.fields["reversible_ms"] = milliseconds(self.current.text[1:-1], "REVERSIBLE FOR")
+            self.index += 1
+        return Verb.ALTER
+
+    def of_bounds_or_entries(self) -> Verb | None:
+        if self.accept("ADD", "VALUES") or self.accept("MOVE", "VALUES"):
+            self.fields["values"] = self.expressions()
+            self.expect("TO", "SHARD")
+            self.fields["numbers"] = (self.number(),)
+            return Verb.MOVE_VALUES
+        for verb in (Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND):
+            if self.accept(*verb.split()):
+                self.fields["values"] = self.expressions()
+                if verb is Verb.MOVE_BOUND:
+                    self.expect("TO")
+                    self.fields["to_values"] = self.expressions()
+                return verb
+        return None
+
+    def of_shards(self, verb: Verb) -> None:
+        numbers = [self.number()]
+        if verb is Verb.MERGE:
+            self.expect(",")
+            numbers.append(self.number())
+        self.expect("OF")
+        self.fields.update(numbers=tuple(numbers), table=self.qualified_name())
+        if verb is Verb.SPLIT and self.accept("AT"):
+            self.fields["values"] = self.expressions()
+        if verb is Verb.MOVE or (verb is Verb.SPLIT and self.current.upper == "TO"):
+            self.expect("TO")
+            position = self.current.start + 1
+            if self.accept("GROUP"):
+                self.fields["clause"] = ShardClause(groups=(self.identifier(),), position=position)
+            else:
+                self.accept("NODE")
+                self.fields["clause"] = ShardClause(nodes=(self.identifier(),), position=position)

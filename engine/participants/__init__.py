@@ -1,8 +1,0 @@
-"""Participants: what the executor needs from the place where a table's shards are stored.
-
-`interface.py` defines the calls. `local.py` answers them from the shard files of this process. For a distributed table,
-`running/distributed/remote.py` sends them to its groups, where `requests.py` passes them to a local participant.
-
-The interface is cut at statements, not rows. A group shards its part of a table again under its own catalog, so to the
-executor it is one large shard, and calls for single rows would add round trips.
-"""

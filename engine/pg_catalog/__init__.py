@@ -1,5 +1,0 @@
-"""Emulation of PostgreSQL's `pg_catalog` and `information_schema`: relations, functions and types.
-
-The relations are in-memory tables at the gateway, filled when a statement reads them (`filling.py`). The functions are
-macros (`functions.py`).
-"""

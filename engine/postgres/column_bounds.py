@@ -1,0 +1,136 @@
+"""What a column takes whose type PostgreSQL's clients declared, where DuckDB's would keep less and say nothing.
+
+A NUMERIC without a precision has ten decimals here: a value with more is refused, unless `round_numeric` is on.
+A VARCHAR(50) refuses longer texts, but cuts off excess blanks. Literals, parameters and the rows of COPY are checked
+here; `guarded` has DuckDB check computed values.
+Promises: a refusal names the column, as 22003 or 22001. Quotients and other floating-point numbers that a statement
+computes are rounded to ten decimals, as long as they keep six digits.
+Leaves to others: finding what is written to which column (`value_checks.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from decimal import Decimal, InvalidOperation
+from typing import Any
+
+from ..errors import DataError, Error
+from ..lazy import dataclass
+from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of
+from ..types import Column, quote_string
+
+_LENGTH = re.compile(r"(varchar|bpchar)\((\d+)\)")
+_ELEMENT = re.compile(r'"((?:[^"\\]|\\.)*)"|([^{},"]+)')
+"""An element of an array as PostgreSQL writes it."""
+_NAMES = {"varchar": "character varying", "bpchar": "character"}
+_REFUSED = re.compile(
+    r"""^Could not convert string ['"]column (.*) does not fit (numeric|(\w+)\((\d+)\)): (.*)['"] to""",
+    re.DOTALL,
+)
+_SHOWN = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Bound:
+    """What a column takes. kind, length: of a text; a NUMERIC has neither. is_array: it takes arrays of such."""
+
+    column: str
+    kind: str = ""
+    length: int = 0
+    is_array: bool = False
+
+    def fits(self, value: Any) -> bool:
+        """Returns whether a value can be stored unchanged. If not, as with excess blanks, it needs `guarded`.
+
+        Raises DataError for a value that would lose something else. What is no number at all is left to DuckDB.
+        """
+        if self.is_array:
+            if isinstance(value, str):
+                value = [quoted or bare.strip() for quoted, bare in _ELEMENT.findall(value)]
+            elements = value if isinstance(value, list) else ()
+            checked = [replace(self, is_array=isinstance(one, list)).fits(one) for one in elements]
+            return all(checked)  # An element that is too long may follow one with excess blanks.
+        if self.length:
+            if not isinstance(value, str):
+                return value is None or len(str(value)) <= self.length
+            if len(value) > self.length and len(value.rstrip(" ")) > self.length:
+                raise self.refusal(value)
+            return len(value) <= self.length
+        try:
+            number = Decimal(str(value))
+        except InvalidOperation:
+            return True
+        whole, decimals = digits_of(number)
+        if not number.is_finite() or decimals > DECIMALS or whole > DIGITS - DECIMALS:
+            raise self.refusal(str(value))
+        return True
+
+    def guarded(self, expression: str) -> str:
+        """The expression, which raises an error that `named` knows if its value would lose something.
+
+        It cuts off excess blanks. The elements of an array of numbers are not checked.
+        """
+        if self.is_array:
+            element = replace(self, is_array=False).guarded("__element")
+            texts = f"list_transform(CAST(({expression}) AS VARCHAR[]), lambda __element: {element})"
+            return texts if self.length else expression
+        value = f"({expression})"
+        text = f"CAST({value} AS VARCHAR)"
+        if self.length:
+            failing = f"CAST({self._failing(text, 'BIGINT')} AS VARCHAR)"
+            is_long = f"length(rtrim({text}, ' ')) > {self.length}"
+            return f"CASE WHEN {is_long} THEN {failing} ELSE {self.cut(text)} END"
+        number = f"CAST({value} AS DOUBLE)"
+        is_approximate = f"typeof({value}) IN ('DOUBLE', 'FLOAT')"
+        vanishes = f"abs({number}) < 0.0001 AND CAST(CAST({value} AS {NUMERIC}) AS DOUBLE) <> {number}"
+        has_more = f"regexp_matches({text}, '[.][0-9]{{{DECIMALS}}}[0-9]*[1-9]')"
+        loses = f"CASE WHEN {is_approximate} THEN {vanishes} ELSE {has_more} END"
+        return f"CASE WHEN {loses} THEN {self._failing(text, NUMERIC)} ELSE {value} END"
+
+    def cut(self, expression: str) -> str:
+        """Returns SQL that cuts a string, or each string of an array, to the column's length."""
+        if self.is_array:
+            return f"list_transform({expression}, lambda __element: left(__element, {self.length}))"
+        return f"left({expression}, {self.length})"
+
+    def refusal(self, value: str) -> DataError:
+        """That a value would lose something."""
+        if self.length:
+            return DataError(
+                f"value too long for type {_NAMES[self.kind]}({self.length})",
+                sqlstate="22001",
+                detail=f'The value is for column "{self.column}".',
+            )
+        shown = value if len(value) <= _SHOWN else f"{value[:_SHOWN]}..."
+        return DataError(
+            f'value {shown} is out of range for column "{self.column}": a numeric without a precision has '
+            f"{DIGITS - DECIMALS} digits before the decimal point and {DECIMALS} after it",
+            sqlstate="22003",
+            hint=f"Use SET round_numeric = on to round such values to {DECIMALS} decimal places, or declare the "
+            "column with a precision and scale, such as numeric(38, 20).",
+        )
+
+    def _failing(self, text: str, kind: str) -> str:
+        """What always fails, in words that the log of changes knows to be harmless, as no call of `error` is."""
+        told = f"{self.kind}({self.length})" if self.length else "numeric"
+        return f"CAST({quote_string(f'column {self.column} does not fit {told}: ')} || {text} AS {kind})"
+
+
+def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
+    """What a column of a table takes; None if DuckDB says itself what it does not. rounds: a numeric may round."""
+    declared = column.declared.removesuffix("[]")
+    is_array = declared != column.declared
+    if declared == "numeric":
+        return None if rounds else Bound(column.name, is_array=is_array)
+    found = _LENGTH.fullmatch(declared)
+    return None if found is None else Bound(column.name, found[1], int(found[2]), is_array)
+
+
+def named(error: Error) -> Error:
+    """The error that a guarded expression means; any other as it is."""
+    found = _REFUSED.match(error.message)
+    if found is None:
+        return error
+    bound = Bound(found[1], found[3] or "", int(found[4] or 0))
+    return bound.refusal(found[5])

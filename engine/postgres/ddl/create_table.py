@@ -1,0 +1,140 @@
+"""What PostgreSQL has in a CREATE TABLE and DuckDB lacks: columns that number their rows, and types of its own.
+
+SERIAL and GENERATED … AS IDENTITY become a default that draws from a sequence of the column's own
+(`serial_columns.py`). A column that is GENERATED … STORED is computed when it is read. An UNLOGGED table is as durable
+as any other.
+Leaves to others: what the types are (`duckraft.engine.parser.declared_types`), casts to such types
+(`duckraft.engine.postgres.pg_catalog`), the rest of the table (the engine).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from duckraft.proxy.postgres.statements.copying import home_of
+
+from ...gateway.composed import Composed, in_statement
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.classify import StatementKind, classify
+from ...parser.declared_types import types_of_postgresql
+from ...parser.lexer import Kind, Lexeme
+from ...parser.names import name_at
+from ...parser.words import Words
+from ...types import Parameters, quote_identifier, quote_string
+from ..dialect.additions.tables import table_named
+from ..statement import Statement, refuse_parameters
+from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """A part of the text that DuckDB does not know. type: what takes its place, if it is a type or STORED.
+
+    numbering: how the column numbers its rows.
+    """
+
+    column: str
+    start: int
+    end: int
+    type: str
+    numbering: Numbering | None = None
+
+
+class CreateTable(Statement):
+    """A CREATE TABLE with such parts. name: of the table. is_there: it exists already, and nothing is to be made."""
+
+    kind = StatementKind.CREATE_TABLE
+
+    def __init__(
+        self, state: ClientState, sql: str, name: tuple[str, ...], parts: list[_Part], *, is_there: bool
+    ) -> None:
+        self._state = state
+        self._sql = sql
+        self._name = name
+        self._parts = parts
+        self._is_there = is_there
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Make the sequences, then the table, which is given them."""
+        refuse_parameters(parameters)
+        numbered = {part: part.numbering for part in self._parts if part.numbering is not None}
+        if self._is_there or not numbered:
+            return self._make({})
+        is_temporary = classify(self._sql).temporary
+        table = ".".join(map(quote_identifier, home_of(self._state, self._name)))
+        with self._state.as_one():
+            sequences: dict[_Part, str] = {}
+            for part, numbering in numbered.items():
+                sequences[part] = make_sequence(
+                    self._state, self._name, part.column, numbering, is_temporary=is_temporary
+                )
+            result = self._make(sequences)
+            self._state.session.catch_up()
+            if table_named(self._state.session.context, self._name) is not None and not is_temporary:
+                for part, sequence in sequences.items():
+                    give_sequence(self._state, sequence, table, numbered[part].identity)
+            return result
+
+    def _make(self, sequences: Mapping[_Part, str]) -> Result:
+        pieces: list[tuple[str, int | None]] = []
+        position = 0
+        for part in self._parts:
+            default = (
+                f" DEFAULT nextval({quote_string(sequences[part])}) NOT NULL" if part in sequences else ""
+            )
+            pieces += [(self._sql[position : part.start], position), (f"{part.type}{default}", None)]
+            position = part.end
+        composed = Composed((*pieces, (self._sql[position:], position)))
+        with in_statement(composed):
+            return self._state.run(composed.sql)
+
+
+def find_create_table(state: ClientState, sql: str) -> Statement | None:
+    """The CREATE TABLE in `sql`, if it has parts that only PostgreSQL knows."""
+    words = Words(sql, "")
+    words.take("CREATE")
+    words.take("OR", "REPLACE")
+    is_unlogged = words.take_one("TEMP", "TEMPORARY", "UNLOGGED") == "UNLOGGED"
+    if is_unlogged:
+        word = words.lexemes[words.index - 1]
+        sql = sql[: word.start] + " " * len(word.text) + sql[word.end :]
+    if not words.take("TABLE"):
+        return None
+    may_exist = words.take("IF", "NOT", "EXISTS")
+    found = name_at(words.lexemes, words.index)
+    if found is None:
+        return None
+    name, opening = found
+    types = [
+        _Part(column, known.start, known.end, known.postgresql) for column, known in types_of_postgresql(sql)
+    ]
+    parts = sorted([*types, *_own_parts(words.lexemes, opening)], key=lambda part: part.start)
+    if not parts and not is_unlogged:
+        return None
+    gateway, full = state.session.context.gateway, home_of(state, name)
+    is_there = may_exist and gateway.find_listed(full) is not None
+    return CreateTable(state, sql, name, parts, is_there=is_there)
+
+
+def _own_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:
+    """What numbers rows or computes values, of the columns behind the parenthesis at index `opening`."""
+    depth, column = 0, ""
+    for index, lexeme in enumerate(lexemes[opening:], opening):
+        text = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
+        depth += {"(": 1, ")": -1}.get(text, 0)
+        if not depth:
+            return
+        found = None
+        if depth == 1 and text in ("(", ",") and index + 1 < len(lexemes):
+            column, found = lexemes[index + 1].identifier, serial_at(lexemes, index + 2)
+        elif depth == 1 and lexeme.upper == "STORED" and lexemes[index - 1].text == ")":
+            yield _Part(column, lexeme.start, lexeme.end, "VIRTUAL")
+        elif depth == 1:
+            found = identity_at(lexemes, index)
+        if found is not None:
+            yield _Part(column, found.start, found.end, found.type, found)

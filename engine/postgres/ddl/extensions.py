@@ -1,0 +1,47 @@
+"""CREATE EXTENSION and DROP EXTENSION, of those that are built in: migrations say so before they call a function."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from duckraft.proxy.postgres.statements.ending import Warned
+
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...parser.words import Words
+from ..pg_catalog.static import EXTENSIONS
+from ..statement import Statement
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+_USAGE = (
+    "CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA name] [VERSION 'text'] [CASCADE], or DROP EXTENSION name"
+)
+
+
+def find_extension(state: ClientState, sql: str) -> Statement | None:
+    """Either in `sql`; None for another statement. Raises errors.Error for an extension that is not there."""
+    words = Words(sql, _USAGE)
+    verb = words.take_one("CREATE", "DROP")
+    if not words.take("EXTENSION"):
+        return None
+    is_lenient = words.take("IF", "NOT", "EXISTS") if verb == "CREATE" else words.take("IF", "EXISTS")
+    position, name = words.position, words.name().lower()
+    words.take("WITH")
+    while option := words.take_one("SCHEMA", "VERSION", "CASCADE", "RESTRICT"):
+        if option in ("SCHEMA", "VERSION"):
+            words.name() if words.next is not None and words.next.string is None else words.string()
+    words.finish()
+    if name in EXTENSIONS:
+        told = f'extension "{name}" is built in, with {EXTENSIONS[name]}'
+    elif verb == "CREATE":
+        raise NotSupportedError(
+            f'extension "{name}" is not available',
+            hint=f"Available extensions: {', '.join(EXTENSIONS)}. Use INSTALL and LOAD for DuckDB extensions.",
+            position=position,
+        )
+    elif is_lenient:
+        told = f'extension "{name}" does not exist, skipping'
+    else:
+        raise ProgrammingError(f'extension "{name}" does not exist', sqlstate="42704", position=position)
+    return Warned(state, f"{verb} EXTENSION", Notice(told))

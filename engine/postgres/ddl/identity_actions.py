@@ -1,0 +1,93 @@
+"""What an ALTER TABLE does to a column that is an identity, and to the sequence of a column that it drops.
+
+    ALTER COLUMN id DROP IDENTITY [IF EXISTS]
+    ALTER COLUMN id SET GENERATED ALWAYS SET INCREMENT BY 2 RESTART WITH 100
+
+Leaves to others: the transaction around it (`alter_table.py`), options of sequences (the engine).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Sequence
+from ...errors import Notice, ProgrammingError
+from ...gateway.column_sequences import column_sequences
+from ...lazy import dataclass
+from ...parser.names import folded
+from ...parser.reader import Reader
+from ...types import quote_identifier
+from ..dialect.additions.tables import table_named
+from .serial_columns import drop_sequence, give_sequence, name_of
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+_OPTIONS = frozenset({"GENERATED", "INCREMENT", "START", "MINVALUE", "MAXVALUE", "CYCLE", "NO", "CACHE"})
+
+
+@dataclass(frozen=True, slots=True)
+class IdentityAction:
+    """generated: `ALWAYS` or `BY DEFAULT`; empty if that stays. options: as ALTER SEQUENCE takes them."""
+
+    drops: bool = False
+    if_exists: bool = False
+    generated: str = ""
+    options: str = ""
+
+    def run(self, state: ClientState, name: tuple[str, ...], column: str) -> None:
+        """Do it to a column of the table of this name. Raises errors.Error."""
+        table, sequence = table_named(state.session.context, name), own_sequence(state, name, column)
+        if table is None or sequence is None or not sequence.identity:
+            # This says so if the table or the column is not there at all.
+            state.run(
+                f"SELECT {quote_identifier(column)} FROM {'.'.join(map(quote_identifier, name))} LIMIT 0"
+            ).close()
+            told = f'column "{column}" of relation "{name[-1]}" is not an identity column'
+            if not self.if_exists:
+                raise ProgrammingError(told, sqlstate="55000")
+            state.tell(Notice(f"{told}, skipping"))
+            return
+        if self.drops:
+            state.run(f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT")
+            drop_unused(state, sequence)
+        if self.generated:
+            give_sequence(state, name_of(sequence), name_of(table), self.generated)
+        if self.options:
+            state.run(f"ALTER SEQUENCE {name_of(sequence)} {self.options}")
+
+
+def identity_action(reader: Reader, start: int) -> IdentityAction | None:
+    """The one that begins at this index, behind the name of its column; None for another action."""
+    words = [lexeme.upper or lexeme.text for lexeme in reader.lexemes[start : reader.end]]
+    if words in (["DROP", "IDENTITY"], ["DROP", "IDENTITY", "IF", "EXISTS"]):
+        return IdentityAction(drops=True, if_exists=len(words) > 2)
+    if words[:1] != ["RESTART"] and not (words[:1] == ["SET"] and _OPTIONS.intersection(words[1:2])):
+        return None
+    options = " ".join(word for word in words if word != "SET")
+    generated = next((kind for kind in ("ALWAYS", "BY DEFAULT") if f"GENERATED {kind}" in options), "")
+    if generated:
+        options = options.replace(f"GENERATED {generated}", "")
+    return IdentityAction(generated=generated, options=options.strip())
+
+
+def own_sequence(state: ClientState, name: tuple[str, ...], column: str) -> Sequence | None:
+    """The one from which a column draws, if its table owns it. Raises errors.Error."""
+    context = state.session.context
+    state.session.catch_up()
+    table = table_named(context, name)
+    if table is None or all(sequence.owner != table.key for sequence in context.gateway.catalog.sequences):
+        return None
+    sequence = column_sequences(context.gateway, table).get(folded(column))
+    return sequence if sequence is not None and sequence.owner == table.key else None
+
+
+def drop_unused(state: ClientState, sequence: Sequence) -> None:
+    """Drop a sequence whose column is gone, unless another one draws from it. Raises errors.Error."""
+    gateway = state.session.context.gateway
+    state.session.catch_up()
+    drawn = (
+        one for table in gateway.catalog.listed_tables() for one in column_sequences(gateway, table).values()
+    )
+    if all(one.key != sequence.key for one in drawn):
+        drop_sequence(state, sequence)

@@ -1,0 +1,253 @@
+"""PostgreSQL's forms of CREATE INDEX, and ALTER INDEX … RENAME.
+
+An index without a name gets the one that PostgreSQL would give it. What only tunes an index is dropped: CONCURRENTLY,
+operator classes, INCLUDE, storage parameters. DuckDB forgets the order of the keys and has no condition, so both are
+kept as options of the index, from which the catalog shows them.
+Promises: an index that DuckDB cannot build is skipped with a warning, unless it is unique: it changes no result.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import count
+from typing import TYPE_CHECKING
+
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...gateway.composed import Composed, in_statement
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.constraints import blanked
+from ...parser.index_options import IndexOptions
+from ...parser.names import name_at
+from ...parser.reader import Reader
+from ...parser.words import Words
+from ...types import Parameters, quote_identifier, quote_string
+from ..statement import Statement, refuse_parameters
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+_MISSING_METHODS = frozenset({"GIN", "GIST", "SPGIST", "BRIN", "BLOOM", "IVFFLAT"})
+_OF_JSON = re.compile(r"(?:->>?|#>>?|@>|<@|\?)\(?|jsonb?_\w+\(", re.IGNORECASE)
+_RENAME_USAGE = "ALTER INDEX [IF EXISTS] name RENAME TO new_name"
+
+
+@dataclass(frozen=True, slots=True)
+class _Index:
+    """sql: without what DuckDB lacks. name_at: the offset at which a missing name belongs; 0 if it has one.
+
+    stem: that name, unless another index has it. options_at: the offset at which the options belong. skipped: why the
+    index is not built; empty if it is.
+    """
+
+    sql: str
+    table: str
+    name_at: int
+    stem: str
+    options: IndexOptions
+    options_at: int
+    skipped: str
+
+
+class CreateIndex(Statement):
+    """A CREATE INDEX with such parts."""
+
+    kind = StatementKind.CREATE_INDEX
+
+    def __init__(self, state: ClientState, index: _Index) -> None:
+        self._state = state
+        self._index = index
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Build the index, or warn."""
+        refuse_parameters(parameters)
+        index = self._index
+        if index.skipped:
+            self._state.run(f"SELECT 1 FROM {index.table} LIMIT 0").close()
+            told = f"skipping an index on {index.table}: {index.skipped}"
+            detail = "Queries give the same results without it."
+            self._state.tell(Notice(told, sqlstate="01000", severity="WARNING", detail=detail))
+            return Result((), "CREATE INDEX")
+        name = f"{quote_identifier(self._free_name())} " if index.name_at else ""
+        sql, first, second = index.sql, index.name_at, index.options_at
+        composed = Composed(
+            (
+                (sql[:first], 0),
+                (name, None),
+                (sql[first:second], first),
+                (index.options.sql, None),
+                (sql[second:], second),
+            )
+        )
+        with in_statement(composed):
+            return self._state.run(composed.sql)
+
+    def _free_name(self) -> str:
+        taken = {
+            name for (name,) in self._state.run("SELECT lower(index_name) FROM duckdb_indexes()").fetchall()
+        }
+        return next(
+            one for number in count() if (one := f"{self._index.stem}{number or ''}").lower() not in taken
+        )
+
+
+def find_create_index(state: ClientState, sql: str) -> Statement | None:
+    """The CREATE INDEX in `sql`; None for another statement, and for one that DuckDB takes as it is."""
+    reader = Reader(sql)
+    is_unique = reader.word(1) == "UNIQUE"
+    on = reader.find(0, "ON") if reader.word(1 + is_unique) == "INDEX" else None
+    start = 0 if on is None else on + 1 + (reader.word(on + 1) == "ONLY")
+    found = None if on is None else name_at(reader.lexemes, start)
+    if on is None or found is None:
+        return None
+    table, behind = found
+    method = (
+        reader.lexemes[behind + 1].identifier.upper()
+        if reader.word(behind) == "USING" and behind + 1 < reader.end
+        else ""
+    )
+    opening = behind + 2 * bool(method)
+    closing = reader.closing(opening) if reader.symbol(opening) == "(" else None
+    if closing is None:
+        return None
+    keys = reader.listed(opening + 1, closing)
+    unused = [(at, at + 1) for at in (2 + is_unique, on + 1) if reader.word(at) in ("CONCURRENTLY", "ONLY")]
+    unused += [(behind, opening)] if method in ("BTREE", "HASH") else []
+    unused += [span for key in keys if (span := _operator_class(reader, *key))]
+    end = closing + 1
+    while (
+        reader.word(end) in ("INCLUDE", "WITH")
+        and reader.symbol(end + 1) == "("
+        and method in ("", "BTREE", "HASH")
+    ):
+        unused.append((end, (reader.closing(end + 1) or end) + 1))
+        end = unused[-1][1]
+    where = reader.find(closing, "WHERE")
+    condition = None if where is None or is_unique else reader.piece(where + 1, reader.end)
+    if where is not None and condition is not None and _has_json(reader, where, reader.end):
+        unused.append((where, reader.end))  # DuckDB could not check it, and it is only shown.
+    kept = IndexOptions.of(sql)
+    options = IndexOptions(
+        kept.orders or IndexOptions.orders_of([_order(reader, *key) for key in keys]),
+        kept.condition if condition is None else condition.text,
+    )
+    is_named = reader.word(on - 1) not in ("INDEX", "CONCURRENTLY")
+    skipped = "" if is_unique else _why_skipped(reader, method, opening, closing)
+    if is_named and not (unused or options.sql or skipped):
+        return None
+    lexemes = reader.lexemes
+    parts = ("expr" if reader.symbol(first) else lexemes[first].identifier for first, _ in keys)
+    index = _Index(
+        blanked(sql, [(lexemes[first].start, lexemes[last - 1].end) for first, last in unused]),
+        sql[lexemes[start].start : lexemes[behind - 1].end],
+        0 if is_named else lexemes[on].start,
+        "_".join((table[-1], *parts, "idx")),
+        options,
+        lexemes[closing].end,
+        skipped,
+    )
+    return CreateIndex(state, index)
+
+
+def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str:
+    if method in _MISSING_METHODS:
+        return f"access method {method.lower()} is not supported"
+    return "JSON expressions cannot be indexed" if _has_json(reader, opening, closing) else ""
+
+
+def _has_json(reader: Reader, first: int, last: int) -> bool:
+    texts = (reader.lexemes[at].text + "(" * (reader.symbol(at + 1) == "(") for at in range(first, last))
+    return any(map(_OF_JSON.fullmatch, texts))
+
+
+def _operator_class(reader: Reader, first: int, last: int) -> tuple[int, int] | None:
+    at = next(
+        (at for at in range(first + 1, last) if reader.word(at).endswith("_OPS") and reader.depths[at] == 1),
+        None,
+    )
+    return None if at is None else (at - 2 * (reader.symbol(at - 1) == "."), at + 1)
+
+
+def _order(reader: Reader, first: int, last: int) -> list[str]:
+    return [reader.word(at) for at in range(first + 1, last) if reader.depths[at] == 1]
+
+
+class RenameIndex(Statement):
+    """ALTER INDEX … RENAME TO. DuckDB renames no index, so it is dropped and built again, in one transaction."""
+
+    kind = StatementKind.ALTER
+
+    def __init__(self, state: ClientState, name: tuple[str, ...], new_name: str, *, if_exists: bool) -> None:
+        self._state = state
+        self._name = name
+        self._new_name = new_name
+        self._if_exists = if_exists
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Rename it."""
+        refuse_parameters(parameters)
+        found = self._described(self._name)
+        if found is None:
+            self._pass_over()
+        elif found[2]:
+            raise NotSupportedError(
+                f'index "{self._name[-1]}" belongs to a constraint and cannot be renamed',
+                hint="Drop the constraint, and add it under the new name.",
+            )
+        else:
+            self._rebuild(str(found[0]), None if found[1] is None else str(found[1]))
+        return Result((), "ALTER INDEX")
+
+    def _described(self, name: tuple[str, ...]) -> tuple[object, ...] | None:
+        """The definition of an index, its comment, and whether it belongs to a constraint."""
+        query = (
+            "SELECT pg_get_indexdef(oid), obj_description(oid),"
+            " oid IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f')"
+            f" FROM pg_class WHERE relkind = 'i' AND oid = to_regclass({quote_string(_written(name))})"
+        )
+        return next(iter(self._state.run(query).fetchall()), None)
+
+    def _pass_over(self) -> None:
+        """Raise ProgrammingError for an index that is not there, unless there is nothing to do."""
+        # A primary key without a name of its own follows its table's name. Rails renames it after the table.
+        renamed = (
+            self._described((*self._name[:-1], self._new_name)) if self._name[-1].endswith("_pkey") else None
+        )
+        if self._if_exists:
+            self._state.tell(Notice(f'relation "{self._name[-1]}" does not exist, skipping'))
+        elif renamed is None or not renamed[2]:
+            raise ProgrammingError(f'relation "{self._name[-1]}" does not exist', sqlstate="42P01")
+
+    def _rebuild(self, definition: str, comment: str | None) -> None:
+        reader = Reader(definition)
+        old = reader.lexemes[(reader.find(0, "ON") or 1) - 1]
+        sql = definition[: old.start] + quote_identifier(self._new_name) + definition[old.end :]
+        create = find_create_index(self._state, sql)
+        with self._state.as_one():
+            self._state.run(sql) if create is None else create.run()
+            self._state.run(f"DROP INDEX {_written(self._name)}")
+            if comment is not None:
+                self._state.run(
+                    f"COMMENT ON INDEX {_written((*self._name[:-1], self._new_name))} IS {quote_string(comment)}"
+                )
+
+
+def _written(name: tuple[str, ...]) -> str:
+    return ".".join(map(quote_identifier, name))
+
+
+def find_alter_index(state: ClientState, sql: str) -> Statement | None:
+    """The ALTER INDEX in `sql`; None for another statement. Raises errors.Error."""
+    words = Words(sql, _RENAME_USAGE)
+    if not words.take("ALTER", "INDEX"):
+        return None
+    if_exists = words.take("IF", "EXISTS")
+    name = words.qualified_name()
+    if not words.take("RENAME", "TO"):
+        raise NotSupportedError(
+            "ALTER INDEX can only rename an index", hint=_RENAME_USAGE, position=words.position
+        )
+    new_name = words.name()
+    words.finish()
+    return RenameIndex(state, name, new_name, if_exists=if_exists)

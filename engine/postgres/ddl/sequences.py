@@ -1,0 +1,156 @@
+"""DROP SEQUENCE as PostgreSQL means it, and renaming a sequence.
+
+Promises: no table is dropped, as it would be by DuckDB's CASCADE. CASCADE drops the defaults that draw from the
+sequence; that a table owns it is no hindrance, unless it is that of an identity column. A renamed sequence goes on
+with its next value, and the defaults that drew from it follow.
+Leaves to others: a sequence that no table owns, for a client that speaks DuckDB's SQL.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.model import Sequence, Table
+from ...errors import ProgrammingError
+from ...gateway.column_sequences import column_sequences
+from ...gateway.results.result import Result
+from ...parser.classify import StatementKind
+from ...parser.dialect import Dialect
+from ...parser.names import name_at
+from ...parser.words import Words
+from ...types import Parameters, quote_identifier, quote_string
+from ..dialect.additions.tables import sequence_named, table_named
+from ..statement import Statement, refuse_parameters
+from .serial_columns import drop_sequence, give_sequence, name_of
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+
+class DropSequence(Statement):
+    """One of a sequence of the catalog."""
+
+    kind = StatementKind.DROP
+
+    def __init__(self, state: ClientState, sql: str, name: tuple[str, ...], *, cascades: bool) -> None:
+        self._state = state
+        self._sql = sql
+        self._name = name
+        self._cascades = cascades
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Drop the defaults, then the sequence."""
+        refuse_parameters(parameters)
+        self._state.session.catch_up()
+        sequence = sequence_named(self._state.session.context, self._name)
+        if sequence is None or (sequence.owner is None and self._state.session.dialect is Dialect.DUCKDB):
+            return self._state.run(self._sql)
+        steps = self._without_defaults(sequence)
+        with self._state.as_one():
+            for step in steps:
+                self._state.run(step)
+            drop_sequence(self._state, sequence)
+        return Result((), "DROP SEQUENCE")
+
+    def _without_defaults(self, sequence: Sequence) -> list[str]:
+        """The statements that drop them. Raises ProgrammingError if they must stay."""
+        drawing = _drawing(self._state, sequence)
+        if drawing and (sequence.identity or not self._cascades):
+            table, column = drawing[0]
+            raise ProgrammingError(
+                f'cannot drop sequence "{sequence.name}" because column "{column}" of table "{table.name}" '
+                "requires it",
+                sqlstate="2BP01",
+                hint="Use ALTER COLUMN … DROP IDENTITY instead."
+                if sequence.identity
+                else "Use CASCADE to drop the column default too.",
+            )
+        return [
+            f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT"
+            for table, column in drawing
+        ]
+
+
+class RenameSequence(Statement):
+    """DuckDB renames no sequence, so a new one takes its place, in one transaction."""
+
+    kind = StatementKind.ALTER
+
+    def __init__(self, state: ClientState, name: tuple[str, ...], new_name: str) -> None:
+        self._state = state
+        self._name = name
+        self._new_name = new_name
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Rename it."""
+        refuse_parameters(parameters)
+        state = self._state
+        sequence = sequence_named(state.session.context, self._name)
+        if sequence is None:
+            raise ProgrammingError(f'relation "{self._name[-1]}" does not exist', sqlstate="42P01")
+        new = name_of(replace(sequence, name=self._new_name))
+        words = Words(sequence.sql, "")
+        words.expect("CREATE")
+        words.take("OR", "REPLACE")
+        words.expect("SEQUENCE")
+        words.take("IF", "NOT", "EXISTS")
+        words.qualified_name()
+        with state.as_one():
+            state.run(f"CREATE SEQUENCE {new} {sequence.sql[words.lexemes[words.index - 1].end :]}")
+            for table, column in _drawing(state, sequence):
+                default = f"nextval({quote_string(new)})"
+                state.run(
+                    f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} SET DEFAULT {default}"
+                )
+            ((value,),) = state.run(f"SELECT nextval({quote_string(name_of(sequence))})").fetchall()
+            state.run(f"ALTER SEQUENCE {new} RESTART WITH {value}")
+            if sequence.owner is not None:
+                give_sequence(state, new, ".".join(map(quote_identifier, sequence.owner)), sequence.identity)
+            drop_sequence(state, sequence)
+        return Result((), "ALTER SEQUENCE")
+
+
+def _drawing(state: ClientState, sequence: Sequence) -> list[tuple[Table, str]]:
+    """The columns whose defaults draw from a sequence."""
+    gateway = state.session.context.gateway
+    return [
+        (table, column)
+        for table in gateway.catalog.listed_tables()
+        for column, one in column_sequences(gateway, table).items()
+        if one.key == sequence.key
+    ]
+
+
+def find_rename_sequence(state: ClientState, sql: str) -> Statement | None:
+    """ALTER SEQUENCE … RENAME TO, or the same by ALTER TABLE; None for another statement. Raises ProgrammingError."""
+    words = Words(sql, "ALTER SEQUENCE [IF EXISTS] name RENAME TO new_name")
+    if not (words.take("ALTER", "SEQUENCE") or words.take("ALTER", "TABLE")):
+        return None
+    words.take("IF", "EXISTS")
+    found = name_at(words.lexemes, words.index)
+    if found is None:
+        return None
+    name, words.index = found
+    if not words.take("RENAME", "TO"):
+        return None
+    state.session.catch_up()
+    if (
+        sequence_named(state.session.context, name) is None
+        or table_named(state.session.context, name) is not None
+    ):
+        return None
+    new_name = words.name()
+    words.finish()
+    return RenameSequence(state, name, new_name)
+
+
+def find_drop_sequence(state: ClientState, sql: str) -> Statement | None:
+    """The DROP SEQUENCE in `sql`; None for another statement. Raises ProgrammingError."""
+    words = Words(sql, "DROP SEQUENCE [IF EXISTS] name [CASCADE]")
+    if not words.take("DROP", "SEQUENCE"):
+        return None
+    words.take("IF", "EXISTS")
+    name = words.qualified_name()
+    cascades = words.take_one("CASCADE", "RESTRICT") == "CASCADE"
+    return DropSequence(state, sql, name, cascades=cascades) if words.at_end else None

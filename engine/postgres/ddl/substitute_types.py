@@ -1,0 +1,168 @@
+"""Types that DuckDB lacks, in DDL: `inet`, composite types and the like become text, a domain its base type.
+
+A numeric with more than 38 digits becomes a narrower one.
+So a dump of a PostgreSQL application loads with all its rows.
+Promises: each substitution is reported as a warning that says what is lost. A dump hides mere notices.
+Leaves to others: casts to such types (`duckraft.engine.postgres.dialect.additions.missing_types`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from ...errors import Notice, NotSupportedError
+from ...gateway.results.result import Result
+from ...parser.classify import classify
+from ...parser.declared_types import DECIMALS, DIGITS, NUMERIC, WrittenType, type_at, typed_columns
+from ...parser.names import name_at
+from ...parser.reader import Reader
+from ...types import Parameters
+from ..dialect.additions.missing_types import STORED_AS_TEXT
+from ..dialect.edits import Edit, edited
+from ..dialect.operands import behind_type
+from ..statement import Statement, refuse_parameters
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+_AS_TEXT = (
+    "Its values are not validated and are compared as text. Its operators and functions are not available."
+)
+
+
+class Substitute(Statement):
+    """A statement that runs as another one. tag: that of the client's."""
+
+    def __init__(self, state: ClientState, sql: str, tag: str, warning: Notice | None = None) -> None:
+        self.kind = classify(sql).kind
+        self._state = state
+        self._sql = sql
+        self._tag = tag
+        self._warning = warning
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Run the other one."""
+        refuse_parameters(parameters)
+        self._state.run(self._sql).close()
+        if self._warning is not None:
+            self._state.tell(self._warning)
+        return Result((), self._tag)
+
+
+def find_type(state: ClientState, sql: str) -> Statement | None:
+    """A statement about a domain, or the CREATE TYPE of a composite or range type. Raises NotSupportedError."""
+    reader = Reader(sql)
+    at = 2 if reader.word(0) == "COMMENT" else 1
+    found = name_at(reader.lexemes, at + 1)
+    if found is None or reader.word(at) not in ("DOMAIN", "TYPE"):
+        return None
+    name, behind = found
+    head = f"CREATE TYPE {sql[reader.lexemes[at + 1].start : reader.lexemes[behind - 1].end]} AS"
+    if reader.word(at) == "TYPE":
+        is_missing = reader.word(behind) == "AS" and (
+            reader.symbol(behind + 1) == "(" or reader.word(behind + 1) == "RANGE"
+        )
+        if reader.word(0) != "CREATE" or not is_missing:
+            return None
+        return Substitute(
+            state,
+            f"{head} VARCHAR",
+            "CREATE TYPE",
+            _warning(f'type "{name[-1]}" is stored as text', _AS_TEXT),
+        )
+    if reader.word(0) == "CREATE":
+        base = _base_type(state, reader, behind + (reader.word(behind) == "AS"))
+        lost = (
+            "Its constraints, its default and a maximum length are not applied. Declare them on the columns."
+        )
+        return Substitute(
+            state,
+            f"{head} {base}",
+            "CREATE DOMAIN",
+            _warning(f'domain "{name[-1]}" is stored as its base type', lost),
+        )
+    if reader.word(0) == "ALTER" and reader.word(behind) != "OWNER":
+        raise NotSupportedError(
+            "ALTER DOMAIN can only change the owner",
+            hint="In duckraft, a domain is an alias for its base type.",
+        )
+    word = reader.lexemes[at]
+    tag = "COMMENT" if at == 2 else f"{reader.word(0)} DOMAIN"
+    return Substitute(state, edited(sql, [Edit(word.start, word.end, "TYPE  ")]), tag)
+
+
+def _base_type(state: ClientState, reader: Reader, start: int) -> str:
+    end = min(behind_type(reader.lexemes, start), reader.end)
+    brackets = "[]" * sum(reader.symbol(at) == "[" for at in range(start, end))
+    if (known := type_at(reader.lexemes, start)) is not None:
+        return known.duckdb + brackets
+    if (found := name_at(reader.lexemes, start)) is not None and _is_missing(state, found[0][-1]):
+        return "VARCHAR" + brackets
+    piece = reader.piece(start, end)
+    return "" if piece is None else piece.text
+
+
+def with_substitute_types(state: ClientState, sql: str) -> str:
+    """A CREATE TABLE or ALTER TABLE with such columns as text; any other statement as it is."""
+    reader = Reader(sql)
+    edits = [
+        edit
+        for column, start in typed_columns(reader.lexemes)
+        for edit in _edits(state, reader, column, start)
+    ]
+    return edited(sql, edits) if edits else sql
+
+
+def _edits(state: ClientState, reader: Reader, column: str, start: int) -> Iterator[Edit]:
+    known = type_at(reader.lexemes, start)
+    if known is not None and known.name == "numeric" and known.modifiers[:1] > (DIGITS,):
+        yield _narrowed(state, column, known)
+    found = name_at(reader.lexemes, start)
+    if found is None:
+        return
+    name, behind = found[0][-1].lower(), found[1]
+    first, last = reader.lexemes[start].start, reader.lexemes[behind - 1].end
+    if _definition(state, name).endswith(f" AS {NUMERIC}"):
+        yield Edit(first, last, "numeric")  # A domain over it: more decimals are refused, not rounded.
+    if not _is_missing(state, name):
+        return
+    yield Edit(first, last, "text".ljust(last - first))
+    detail = _AS_TEXT
+    if [reader.word(at) for at in range(behind, behind + 3)] == [
+        "GENERATED",
+        "ALWAYS",
+        "AS",
+    ] and reader.symbol(behind + 3) == "(":
+        stored = reader.lexemes[min((reader.closing(behind + 3) or behind) + 1, reader.end - 1)]
+        yield Edit(last, stored.end, " " * (stored.end - last))
+        detail = "It is not generated, and is NULL unless it is given a value."
+    state.tell(_warning(f'column "{column}" of type {name} is stored as text', detail))
+
+
+def _narrowed(state: ClientState, column: str, known: WrittenType) -> Edit:
+    """Replaces a numeric with too many digits, such as Prisma's default, by one that rejects what it cannot store."""
+    scale = (*known.modifiers, 0)[1]
+    kind = f"numeric({DIGITS},{scale})" if scale <= DECIMALS else "numeric"
+    kept = min(scale, DECIMALS)
+    detail = f"Values with more than {DIGITS - kept} digits before the decimal point"
+    detail += f" or {kept} after it are rejected." if kept < scale else " are rejected."
+    state.tell(
+        _warning(f'column "{column}" is stored as {kind}, because {DIGITS} is the maximum precision', detail)
+    )
+    return Edit(known.start, known.end, kind.ljust(known.end - known.start))
+
+
+def _is_missing(state: ClientState, name: str) -> bool:
+    is_of_extension = name.lower() == "inet" and state.session.context.gateway.has_foreign_functions
+    return name.lower() in STORED_AS_TEXT and not is_of_extension and not _definition(state, name.lower())
+
+
+def _definition(state: ClientState, name: str) -> str:
+    """That of a user's type of this name; empty if there is none."""
+    definitions = state.session.context.gateway.catalog.definitions
+    return next((one.sql for one in definitions if one.kind == "TYPE" and one.name.lower() == name), "")
+
+
+def _warning(message: str, detail: str) -> Notice:
+    return Notice(message, sqlstate="01000", severity="WARNING", detail=detail)

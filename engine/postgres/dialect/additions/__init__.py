@@ -1,0 +1,223 @@
+"""Emulation of PostgreSQL features that DuckDB lacks.
+
+They are available to every client of the PostgreSQL protocol, in either dialect, and to every session in PostgreSQL's
+dialect. The edits themselves are in `catalog_queries.py`, the catalog's contents in `pg_catalog`, and syntax that both
+dialects accept with different meanings in `postgresql`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import partial
+from types import MappingProxyType
+
+from ....executor.context import Context
+from ....gateway.services.databases import MAIN
+from ....parser.declared_types import with_types_in_full
+from ....parser.dialect import Dialect
+from ....storage import duck
+from ...pg_catalog.layout import INFORMATION, SCHEMA
+from ..operators.rewriter import with_operators
+from .missing_types import STORED_AS_TEXT
+from .short_rows import with_column_lists
+from .time_offsets import ZONED
+from .words import WORDS
+
+_NOTHING: Mapping[str, str] = MappingProxyType({})
+_CONCERNED = re.compile(
+    r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
+    r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
+    r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
+    r"|lastval|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
+    r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
+    r"|\bsubstring\s*\(.*'"
+    rf"|(?:::|\.|\bas)\s*(?:{'|'.join(sorted(STORED_AS_TEXT))})\b"
+    rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
+    r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
+    r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|\bduckraft\"?\s*\.[^.,;()]+\.",
+    re.IGNORECASE | re.DOTALL,
+)
+"""A text in which this finds nothing is none of ours."""
+
+_WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
+_GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
+_DEFINES = re.compile(r"\s*(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
+_OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
+"""Our relations and functions, and the types that stand for OIDs and vectors of these."""
+
+_HINTS = (
+    " as numeric",
+    " as dec",
+    " as float",
+    "collate",
+    "pg_",
+    "information_schema",
+    "::",
+    "jsonb",
+    "bytea",
+    "regclass",
+    "regtype",
+    "regproc",
+    "regnamespace",
+    "regrole",
+    "public",
+    "version",
+    "set_config",
+    "current_",
+    "session_user",
+    "format_type",
+    "quote_",
+    "_privilege",
+    "_description",
+    "inet_",
+    "txid_",
+    "getdatabaseencoding",
+    "array_",
+    "_timestamp",
+    "to_char",
+    "to_date",
+    "json_",
+    "btrim",
+    "lastval",
+    "uuid_generate",
+    "'{",
+    "unnest",
+    "duckraft",
+    "substring",
+    "code(",
+    "aclexplode",
+    "oidvectortypes",
+    *(f"{word.lower()}." for word in WORDS),
+)
+"""Of these every such text has one. Looking for them takes a microsecond, thirty times less than the expression."""
+
+
+def translated(
+    context: Context,
+    sql: str,
+    types: Mapping[str, str] = _NOTHING,
+    values: Mapping[str, object] = _NOTHING,
+) -> str:
+    """The text to run in the place of `sql`, with all that it reads up to date.
+
+    It is the very same object where nothing changes. types: DuckDB's of the parameters that have one, by number or
+    name. values: of the parameters, from whoever asks again for each run of a text of which `goes_by_values` says so.
+    Raises errors.Error.
+    """
+    if _DEFINES.match(sql) is not None:
+        sql = with_types_in_full(sql)
+    if sql.lstrip()[:8].lower() == "prepare ":
+        from .typed_prepare import with_casts
+
+        sql = with_casts(sql)
+    if "ctid" in sql or "CTID" in sql:
+        from .ctids import with_ctids
+
+        sql = with_ctids(context, sql)
+    sql = _by_tables(context, sql)
+    if context.dialect is Dialect.POSTGRESQL:
+        sql = with_column_lists(context, sql, partial(translated, context, types=types))
+    sql = with_operators(context, sql, partial(_rewritten, context), types, values)
+    if "\\" in sql or "'{" in sql or ZONED.search(sql) is not None:
+        from .untyped import with_types
+
+        sql = with_types(context, sql, partial(_rewritten, context))
+    return _rewritten(context, sql)
+
+
+def goes_by_values(sql: str) -> bool:
+    """Whether what is to be run for a text may depend on the values of its parameters."""
+    return "$" in sql and ("@>" in sql or "<@" in sql)
+
+
+def _by_tables(context: Context, sql: str) -> str:
+    """The text without those of PostgreSQL's forms whose meaning depends on the tables that it names."""
+    folded = sql.lower()
+    has_groups = "group" in folded and _GROUPS.search(sql) is not None
+    has_serials = "pg_get_serial_sequence" in folded
+    has_identities = _may_give_identities(context, folded)
+    has_cascade = "truncate" in folded and ("cascade" in folded or "only" in folded)
+    if not (has_groups or has_serials or has_identities or has_cascade):
+        return sql
+    from ....cluster.forwarding import forwarding
+    from . import grouping, identities, serials, tables, truncate_cascade
+
+    if has_groups or has_serials or has_cascade:
+        forwarding.catch_up(context)
+    if has_identities:
+        sql = identities.without_overriding(context, sql)
+    if has_cascade:
+        sql = truncate_cascade.with_referring_tables(context, sql)
+    if has_groups:
+        sql = grouping.with_dependent_columns(sql, partial(tables.table_named, context))
+    if has_serials:
+        sql = serials.with_sequences(context, sql)
+    return sql
+
+
+def _may_give_identities(context: Context, folded: str) -> bool:
+    """Whether a text may write to a table with a column that is GENERATED ALWAYS, or says what it does to such."""
+    if "insert" not in folded and "update" not in folded:
+        return False
+    for sequence in context.gateway.catalog.sequences:
+        if sequence.identity == "ALWAYS" and sequence.owner is not None and sequence.owner[1] in folded:
+            return True
+    return "overriding" in folded
+
+
+def _rewritten(context: Context, sql: str) -> str:
+    folded, database = sql.lower(), context.gateway.name
+    is_concerned = (_may_concern(folded) and _CONCERNED.search(sql)) or _WITHOUT_COLUMNS.search(folded)
+    if not is_concerned and (database == MAIN or database.lower() not in folded):
+        return sql
+    from ....cluster.forwarding import forwarding
+    from ...pg_catalog import population
+    from ...pg_catalog.activity import process
+    from . import catalog_queries
+
+    forwarding.catch_up(context)
+    gateway = context.gateway
+    user = context.client.user or "duckraft"
+    found = catalog_queries.rewritten(
+        sql,
+        catalog_queries.Meaning(
+            user,
+            gateway.has_schema("public"),
+            process(context.connections.transactions.session),
+            gateway.has_schema,
+            gateway.has_macro,
+            partial(_time_zone, context),
+            database,
+            context.search_path,
+            lambda name: any(
+                one.kind == "TYPE" and one.name.lower() == name for one in gateway.catalog.definitions
+            ),
+        ),
+    )
+    if found is not sql and is_about_catalog(found):
+        population.refresh(gateway, sql, context.connections.transactions.session)
+    if context.temporaries and INFORMATION in found:
+        from .temporaries import with_temporaries
+
+        return with_temporaries(found)
+    return found
+
+
+def is_about_catalog(text: str) -> bool:
+    """Whether a translated text reads PostgreSQL's catalog or has types of its own, not only other words."""
+    return any(word in text for word in _OF_CATALOG)
+
+
+def _time_zone(context: Context) -> str:
+    """The session's."""
+    with context.connections.reader(None) as connection:
+        return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
+
+
+def _may_concern(folded: str) -> bool:
+    """Whether a text has a hint."""
+    for hint in _HINTS:  # noqa: SIM110 - `any` takes twice the time.
+        if hint in folded:
+            return True
+    return False

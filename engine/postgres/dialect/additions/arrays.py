@@ -1,0 +1,93 @@
+"""Arrays as PostgreSQL's clients write them into a text, as DuckDB's lists.
+
+    '{1,2}'::int[]                            ['1', '2']::int[]
+    n = ANY('{1,2}'), n <> ALL('{1,2}')       n IN ('1', '2'), n NOT IN ('1', '2')
+    tags text[] NOT NULL DEFAULT '{}'         tags text[] NOT NULL DEFAULT []
+    FROM unnest(a, b) [WITH ORDINALITY]       columns of one row source
+
+Drivers that put values into the text themselves send lists so, and many programs insert their rows by such an `unnest`.
+Leaves to others: texts that are compared with an array of the catalog (`catalog_queries.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis
+from ..array_literals import array_items, listed
+from ..edits import Edit, commas, folded_at, text_at
+from .forms import is_in_from, unnest_of_several
+
+_AMONG = {
+    "= ANY ( )": "IN",
+    "<> ALL ( )": "NOT IN",
+    "!= ALL ( )": "NOT IN",
+}
+
+
+def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """What is to be changed, whatever the text is about."""
+    for index, lexeme in enumerate(lexemes):
+        if lexeme.kind is Kind.STRING:
+            found = as_list(lexeme) if _is_array(lexemes, index) else None
+            if found is not None:
+                yield _among(lexemes, index, found) or Edit(lexeme.start, lexeme.end, found)
+        elif folded_at(lexemes, index) == "unnest" and text_at(lexemes, index + 1) == "(":
+            closing = matching_parenthesis(lexemes, index + 1)
+            if closing is not None and commas(lexemes, index + 1, closing) and is_in_from(lexemes, index):
+                yield from unnest_of_several(lexemes, index, closing)
+
+
+def as_list(lexeme: Lexeme) -> str | None:
+    """The list for a literal such as '{a,"b c",NULL}'; None if it is no array, or one of arrays."""
+    items = items_of(lexeme)
+    return None if items is None else listed(items)
+
+
+def items_of(lexeme: Lexeme) -> list[str | None] | None:
+    """The items of such a literal."""
+    return array_items(lexeme.string or "")
+
+
+def _among(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:
+    """IN for a comparison with ANY or ALL of a list that is written down: its texts are read as what they meet."""
+    word = _AMONG.get(
+        " ".join(text_at(lexemes, place).upper() for place in (index - 3, index - 2, index - 1, index + 1))
+    )
+    if word is None or found == "[]":
+        return None
+    return Edit(lexemes[index - 3].start, lexemes[index + 1].end, f" {word} ({found[1:-1]})")
+
+
+def _is_array(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a text stands alone in ANY(…) or ALL(…), or is cast to an array, also in parentheses of its own.
+
+    Or it is the default of a column of arrays.
+    """
+    before, behind = index - 1, index + 1
+    if text_at(lexemes, before).upper() == "DEFAULT" and text_at(lexemes, behind) != "::":
+        return _is_of_arrays(lexemes, before)
+    while text_at(lexemes, before) == "(" and text_at(lexemes, behind) == ")":
+        if text_at(lexemes, before - 1).upper() in ("ANY", "ALL"):
+            return True
+        before, behind = before - 1, behind + 1
+    if text_at(lexemes, behind) != "::" or folded_at(lexemes, behind + 1).startswith("reg"):
+        return False  # Names of what has an OID are looked up by `missing_types.py`.
+    while folded_at(lexemes, behind + 1) or text_at(lexemes, behind + 1) == ".":
+        behind += 1  # A type may have several words, and a schema.
+    if text_at(lexemes, behind + 1) == "(":
+        behind = matching_parenthesis(lexemes, behind + 1) or behind
+    return text_at(lexemes, behind + 1) == "["
+
+
+def _is_of_arrays(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether what a definition says of a column before `index` has the type of an array."""
+    depth = 0
+    for place in range(index - 1, -1, -1):
+        text = lexemes[place].text
+        depth += (text == ")") - (text == "(")
+        if depth < 0 or (depth == 0 and text in (",", ";")):
+            break
+        if depth == 0 and (text == "]" or text.upper() == "ARRAY"):
+            return True
+    return False

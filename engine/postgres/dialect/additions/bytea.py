@@ -1,0 +1,126 @@
+r"""Bytes as PostgreSQL's clients write them into a text, as DuckDB writes its own.
+
+    '\x4142'::bytea, bytea '\101\000'           'AB'::bytea, bytea 'A\x00'
+    note::bytea, where `note` is a text         what reads the text at run time
+
+Drivers that put values into the text themselves send bytes so. Casts spelled BLOB are DuckDB's, with its escapes.
+Promises: a text that means no bytes is an error (22P02), never other bytes.
+Leaves to others: texts without a cast (`untyped.py`), parameters (`duckraft.proxy.postgres.values`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from ....errors import DataError
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis
+from ....types import quote_string
+from ..array_literals import listed
+from ..edits import Edit, text_at
+from .arrays import items_of
+from .missing_types import is_cast, opening_of, operand_start
+
+_ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")
+_AS_DUCKDB = {code: f"\\x{code:02X}" for code in range(256) if not 32 <= code < 127 or chr(code) in "\\'"}
+
+_BEFORE = "list_transform(["
+_BEHIND = (
+    "], lambda the_value: CASE WHEN typeof(the_value) <> 'VARCHAR' THEN CAST(the_value AS BLOB)"
+    " WHEN starts_with(CAST(the_value AS VARCHAR), '\\x')"
+    " THEN unhex(regexp_replace(CAST(the_value AS VARCHAR)[3:], '\\s', '', 'g'))"
+    " ELSE unhex(array_to_string(list_transform("
+    "regexp_extract_all(CAST(the_value AS VARCHAR), '\\\\\\\\|\\\\[0-3][0-7]{2}|(?s:.)'), lambda the_part:"
+    " CASE WHEN the_part = '\\\\' THEN '5C'"
+    " WHEN the_part = '\\' THEN error('invalid input syntax for type bytea')"
+    " WHEN len(the_part) = 4 THEN printf('%02X', CAST(the_part[2] AS INTEGER) * 64"
+    " + CAST(the_part[3] AS INTEGER) * 8 + CAST(the_part[4] AS INTEGER))"
+    " ELSE hex(the_part) END), '')) END)[1]"
+)
+"""Around a value: it is read as PostgreSQL reads a text of bytes, if it is a text."""
+
+
+def read(text: str) -> bytes:
+    """The bytes that a text of PostgreSQL's means. Raises ValueError."""
+    if text.startswith("\\x"):
+        return bytes.fromhex(text[2:])
+    data = text.encode()
+    if b"\\" in _ESCAPE.sub(b"", data):
+        raise ValueError
+    return _ESCAPE.sub(lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1], 8)]), data)
+
+
+def literal(lexeme: Lexeme) -> Edit | None:
+    """The text for DuckDB in the place of one that stands for bytes, or for an array of them.
+
+    None for what PostgreSQL would not read so either. Raises DataError.
+    """
+    items = items_of(lexeme)
+    if items is not None:
+        found = [None if item is None else _written(item, lexeme) for item in items]
+        return Edit(lexeme.start, lexeme.end, listed(found))
+    text = lexeme.string
+    return None if text is None else Edit(lexeme.start, lexeme.end, quote_string(_written(text, lexeme)))
+
+
+def _written(text: str, lexeme: Lexeme) -> str:
+    """The text that DuckDB reads as the bytes which PostgreSQL's means."""
+    try:
+        return read(text).decode("latin-1").translate(_AS_DUCKDB)
+    except ValueError:
+        raise DataError(
+            f'invalid input syntax for type bytea: "{text[:40]}"', sqlstate="22P02", position=lexeme.start + 1
+        ) from None
+
+
+def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """What is to be changed where a text says `bytea`. Raises DataError."""
+    for index, lexeme in enumerate(lexemes):
+        if lexeme.upper != "BYTEA":
+            continue
+        before = index - 3 if text_at(lexemes, index - 1) == "." else index - 1  # pg_catalog.bytea
+        is_operator = text_at(lexemes, before) == "::"
+        if is_operator or (text_at(lexemes, before).upper() == "AS" and is_cast(lexemes, before)):
+            yield from _cast(lexemes, before, index, is_operator=is_operator)
+        elif index + 1 < len(lexemes) and lexemes[index + 1].kind is Kind.STRING:
+            yield from _literals(lexemes[index + 1 : index + 2])
+        else:
+            yield from _literals(_default(lexemes, index + 1))
+
+
+def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
+    """The text that a definition gives as the default of a column whose type ends before `index`."""
+    depth = 0
+    for place in range(index, len(lexemes) - 1):
+        text = lexemes[place].text
+        depth += (text == "(") - (text == ")")
+        if depth < 0 or (depth == 0 and text in (",", ";")):
+            break
+        if lexemes[place].upper == "DEFAULT" and text_at(lexemes, place + 2) != "::":
+            return lexemes[place + 1 : place + 2]
+    return []
+
+
+def _literals(lexemes: Iterable[Lexeme]) -> Iterator[Edit]:
+    for lexeme in lexemes:
+        edit = literal(lexeme) if lexeme.kind is Kind.STRING else None
+        if edit is not None:
+            yield edit
+
+
+def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> Iterator[Edit]:
+    """A cast whose `::` or AS is at `at`, and whose type at `kind`."""
+    first = operand_start(lexemes, at) if is_operator else opening_of(lexemes, at) + 1
+    inner, end = first, at
+    while text_at(lexemes, inner) == "(" and matching_parenthesis(lexemes, inner) == end - 1:
+        inner, end = inner + 1, end - 1
+    operand = lexemes[inner:end]
+    if text_at(lexemes, kind + 1) == "[" or (len(operand) == 1 and operand[0].kind is Kind.STRING):
+        yield from _literals(operand)
+    elif (
+        len(operand) != 1 or operand[0].kind is not Kind.PARAMETER
+    ):  # The value of one is of this type already.
+        opening = lexemes[first] if is_operator else lexemes[first - 2]
+        closing = lexemes[kind] if is_operator else lexemes[kind + 1]
+        yield Edit(opening.start, opening.start if is_operator else lexemes[first - 1].end, _BEFORE)
+        yield Edit(lexemes[at].start, closing.end, _BEHIND)

@@ -1,0 +1,374 @@
+"""Rewrites what a PostgreSQL client asks of the catalog into what DuckDB can answer over our relations.
+
+Only names, types and a few forms that DuckDB's grammar lacks change; everything else stays as it was written.
+
+    pg_catalog.pg_class, pg_class                 our relation
+    pg_catalog.format_type(…), version()          our macro; other functions lose `pg_catalog.`
+    'orders'::regclass, oid::regclass             the OID of a name, the name of an OID
+    x::name, x::"char", x::information_schema.…   DuckDB's type
+    OPERATOR(pg_catalog.~), COLLATE pg_catalog."default"
+    tags = '{a,b}', where tags is the catalog's   lists as DuckDB writes them
+    public.t, SCHEMA public                       `main`, unless there is a schema of this name
+    pg_temp.t                                     `temp`
+    duckraft.public.t                             the same without the name of the database
+
+Leaves to others: forms of PostgreSQL's that are not about names (`forms.py`, `arrays.py`, `renamed_functions.py`,
+`substrings.py`), filling the relations (`pg_catalog/population.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Generator, Iterator
+
+from ....access.builtin import SEQUENCE_FUNCTIONS
+from ....errors import NotSupportedError
+from ....executor.last_value import PLACEHOLDER
+from ....gateway.services.databases import MAIN
+from ....lazy import dataclass
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ....parser.search_path import SearchPath
+from ....types import quote_identifier, quote_string
+from ...pg_catalog.contents import HOME
+from ...pg_catalog.functions import (
+    INFORMATION_MACROS,
+    MACROS,
+    OF_HOME,
+    PURE_MACROS,
+    RELATION_CHECKS,
+    TABLE_MACROS,
+)
+from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
+from ..column_names import aliases, named
+from ..edits import Edit, commas, edited, folded_at, text_at
+from ..operands import behind_type
+from . import bytea
+from .arrays import arrays, as_list
+from .forms import fields, forms, functions_in_from, of_vector
+from .missing_types import cast, is_cast
+from .renamed_functions import calls
+from .substrings import patterns
+from .words import names_among_words
+
+_CATALOGS = frozenset({"pg_catalog", "information_schema"})
+_WITHOUT_PARENTHESES = {"current_catalog": "current_database", "current_schema": "current_schema"}
+_CLOCKS = frozenset({"statement_timestamp", "clock_timestamp"})
+"""What DuckDB has no function for; `now()` is as of the statement here."""
+_IN_HOME = re.compile(rf"^'\"?{HOME}\"?[.]")
+_USERS = frozenset({"session_user", "current_user", "current_role"})
+
+
+@dataclass(frozen=True, slots=True)
+class Meaning:
+    """What a text's meaning depends on.
+
+    user: who asks. has_public: whether the user has made a schema `public`. process: the number of the session.
+    has_schema, has_macro, has_type: whether the user has made one of this name. time_zone: gives the session's.
+    database: its name. path: the session's search path, if it has set one.
+    """
+
+    user: str
+    has_public: bool
+    process: int = 0
+    has_schema: Callable[[str], bool] = lambda _: False
+    has_macro: Callable[[str], bool] = lambda _: False
+    time_zone: Callable[[], str] = lambda: "UTC"
+    database: str = MAIN
+    path: SearchPath | None = None
+    has_type: Callable[[str], bool] = lambda _: False
+
+    @property
+    def schemas_sql(self) -> str:
+        """A list of the schemas that are searched."""
+        names = ["main"] if self.path is None else [place.schema for place in self.path.places]
+        shown = [
+            self.home if name == "main" else name for name in names if name == "main" or self.has_schema(name)
+        ]
+        return f"CAST([{', '.join(map(quote_string, shown))}] AS VARCHAR[])"
+
+    @property
+    def home(self) -> str:
+        """What `main` is called."""
+        return "main" if self.has_public else HOME
+
+
+def rewritten(sql: str, meaning: Meaning) -> str:
+    """The text for DuckDB; the same object if nothing changes. Raises errors.NotSupportedError."""
+    lexemes = significant(sql)
+    edits = _without_database(lexemes, meaning)
+    edits += [
+        *_edits(lexemes, meaning),
+        *arrays(lexemes),
+        *bytea.casts(lexemes),
+        *calls(lexemes, meaning.has_macro, meaning.time_zone),
+        *patterns(lexemes),
+        *names_among_words(lexemes),
+        *fields(lexemes),
+    ]
+    if any(
+        lexeme.identifier.lower() in _CATALOGS or folded_at([lexeme], 0) in relations() for lexeme in lexemes
+    ):
+        edits += _strings(lexemes, meaning)
+        edits += forms(lexemes)
+        edits += [Edit(alias.start, alias.end, alias.text.lower()) for alias in aliases(lexemes)]
+    if not edits:
+        return sql
+    names = [Edit(place, place, text, closes=True) for place, text in named(lexemes)]
+    return edited(sql, [*names, *edits, *functions_in_from(lexemes)])
+
+
+def _without_database(lexemes: list[Lexeme], meaning: Meaning) -> list[Edit]:
+    """What takes the database out of `duckraft.schema.name`, here and in the lexemes.
+
+    `duckraft` is a schema as well, with tables of its own: `duckraft.tables.rows` is a column.
+    """
+    edits: list[Edit] = []
+    for index in range(len(lexemes) - 5, -1, -1):
+        dots = text_at(lexemes, index + 1) == text_at(lexemes, index + 3) == "."
+        if (
+            dots
+            and folded_at(lexemes, index).lower() == meaning.database.lower()
+            and text_at(lexemes, index - 1) != "."
+        ):
+            schema = folded_at(lexemes, index + 2)
+            if schema in _CATALOGS | {HOME, "main"} or meaning.has_schema(schema):
+                edits.append(Edit(lexemes[index].start, lexemes[index + 2].start, ""))
+                del lexemes[index : index + 2]
+    return edits
+
+
+def _edits(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
+    index = 0
+    while index < len(lexemes):
+        lexeme = lexemes[index]
+        if lexeme.text == "::" or (lexeme.upper == "AS" and is_cast(lexemes, index)):
+            index = yield from cast(lexemes, index, meaning.has_type)
+        elif lexeme.kind in (Kind.WORD, Kind.QUOTED):
+            index = yield from _name(lexemes, index, meaning)
+        else:
+            index += 1
+
+
+def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit, None, int]:
+    """What a name at `index` means here; returns the index behind it."""
+    lexeme, name = lexemes[index], folded_at(lexemes, index)
+    follows, before = text_at(lexemes, index + 1), text_at(lexemes, index - 1)
+    if before == ".":
+        return index + 1
+    if name == "operator" and follows == "(":
+        closing = matching_parenthesis(lexemes, index + 1)
+        if closing is not None:
+            yield Edit(lexeme.start, lexemes[closing].end, f" {lexemes[closing - 1].text} ")
+            return closing + 1
+    if name == "collate" and lexeme.kind is Kind.WORD:
+        last = index + 3 if text_at(lexemes, index + 2) == "." else index + 1
+        if folded_at(lexemes, last) in ("default", "C", "POSIX", "c", "posix"):
+            yield Edit(lexeme.start, lexemes[last].end, "")
+            return last + 1
+    last = index + 2 if name == "pg_catalog" and follows == "." else index
+    if text_at(lexemes, last + 1) == "(":
+        if folded_at(lexemes, last) == "set_config":
+            raise NotSupportedError(
+                "set_config() is only supported over the PostgreSQL protocol, in a SELECT with no other "
+                "expressions",
+                hint="Run SELECT set_config(…) or SET as a separate statement.",
+                position=lexeme.start + 1,
+            )
+        is_lastval = folded_at(lexemes, last) == "lastval" and text_at(lexemes, last + 2) == ")"
+        if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not meaning.has_macro("lastval"):
+            yield Edit(lexeme.start, lexemes[last + 2].end, PLACEHOLDER)
+            return last + 3
+        if inlined := list(_inlined(lexemes, index, last, meaning)):
+            yield from inlined
+            return last + 1
+    if name in ("pg_catalog", "information_schema") and follows == ".":
+        if folded_at(lexemes, index + 2) == "current_setting":
+            return (yield from _setting(lexemes, index, index + 2))
+        yield from _implied(lexemes, index + 2, meaning)
+        yield from _qualified(lexemes, index, name)
+        return index + 3
+    if name == "pg_temp" and follows == ".":
+        yield Edit(lexeme.start, lexeme.end, "temp")
+        return index + 1
+    if name == HOME and not meaning.has_public and (follows == "." or _is_schema(lexemes, index)):
+        yield Edit(lexeme.start, lexeme.end, "main")
+        return index + 1
+    if follows == "(":
+        yield from _implied(lexemes, index, meaning)
+        if name == "generate_subscripts" and of_vector(lexemes, index + 1):
+            yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.vector_subscripts")
+        elif name in MACROS or name in TABLE_MACROS:
+            yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{name}")
+        elif name in _CLOCKS:
+            yield Edit(lexeme.start, lexeme.end, "now")
+        elif name == "current_setting":
+            return (yield from _setting(lexemes, index, index))
+    elif (
+        name in relations()
+        and follows != "."
+        and before.upper() != "AS"
+        and lexemes[index - 1].kind is not Kind.STRING
+    ):
+        yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{quote_identifier(name)}")
+    elif lexeme.kind is Kind.WORD and name in _USERS and before.upper() != "AS" and follows != ".":
+        yield Edit(lexeme.start, lexeme.end, quote_string(meaning.user))
+    elif (
+        lexeme.kind is Kind.WORD
+        and name in _WITHOUT_PARENTHESES
+        and before.upper() != "AS"
+        and follows != "."
+    ):
+        argument = meaning.schemas_sql if name in OF_HOME else ""
+        call = f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})"
+        yield Edit(
+            lexeme.start,
+            lexeme.end,
+            _constant(_WITHOUT_PARENTHESES[name], meaning) if _writes(lexemes) else call,
+        )
+    return index + 1
+
+
+def _writes(lexemes: list[Lexeme]) -> bool:
+    """Whether a statement may run on shards, which have none of our macros."""
+    return any(
+        lexeme.upper in ("INSERT", "UPDATE", "DELETE", "MERGE", "CREATE", "ALTER") for lexeme in lexemes
+    )
+
+
+def _constant(function: str, meaning: Meaning) -> str:
+    is_schema = function == "current_schema"
+    return (
+        f"({meaning.schemas_sql})[1]" if is_schema else f"CAST({quote_string(meaning.database)} AS VARCHAR)"
+    )
+
+
+def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: Meaning) -> Iterator[Edit]:
+    """In a write, the body of a macro that reads no table in place of its call, whose name spans `first` to `last`."""
+    name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
+    if (
+        closing is None
+        or not (name in _WITHOUT_PARENTHESES.values() or name in PURE_MACROS)
+        or not _writes(lexemes)
+    ):
+        return
+    if name not in PURE_MACROS:
+        yield Edit(lexemes[first].start, lexemes[closing].end, _constant(name, meaning))
+        return
+    ((parameters, body),) = MACROS[name]
+    names = parameters.split(", ")
+    yield Edit(lexemes[first].start, lexemes[last + 1].end, f"list_transform([struct_pack({names[0]} := ")
+    for comma, parameter in zip(commas(lexemes, last + 1, closing), names[1:], strict=False):
+        yield Edit(comma.start, comma.end, f", {parameter} := ")
+    body = re.sub(rf"\b({'|'.join(names)})\b", r"__arguments.\1", body)
+    yield Edit(lexemes[closing].start, lexemes[closing].end, f")], lambda __arguments: {body})[1]")
+
+
+def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a statement such as CREATE SCHEMA [IF NOT EXISTS] names a schema at `index`."""
+    while text_at(lexemes, index - 1).upper() in ("IF", "NOT", "EXISTS"):
+        index -= 1
+    return text_at(lexemes, index - 1).upper() == "SCHEMA"
+
+
+def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Edit]:
+    """An argument that is not written: who asks for a right, or where, or in which session. index: of the name.
+
+    And the schema in the name of a sequence, which is a text.
+    """
+    name = folded_at(lexemes, index)
+    full = 3 if name in RELATION_CHECKS else 4 if name == "has_column_privilege" else 0
+    closing = matching_parenthesis(lexemes, index + 1) if text_at(lexemes, index + 1) == "(" else None
+    if closing is None:
+        return
+    place = lexemes[index + 1].end
+    if name in SEQUENCE_FUNCTIONS and not meaning.has_public:
+        sequence = lexemes[index + 2]
+        yield Edit(sequence.start, sequence.end, _IN_HOME.sub("'main.", sequence.text))
+    if name in OF_HOME:
+        yield Edit(place, place, meaning.schemas_sql + (", " if closing > index + 2 else ""), closes=True)
+    elif name == "pg_backend_pid":
+        yield Edit(place, place, str(meaning.process), closes=True)
+    elif full and len(commas(lexemes, index + 1, closing)) + 1 < full:
+        yield Edit(place, place, f"{quote_string(meaning.user)}, ", closes=True)
+
+
+def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]:
+    """`pg_catalog.name` or `information_schema.name`: ours, or DuckDB's without the schema."""
+    name = folded_at(lexemes, index + 2)
+    start, end = lexemes[index].start, lexemes[index + 2].end
+    is_call = text_at(lexemes, index + 3) == "("
+    if schema == "information_schema":
+        if (is_call and name in INFORMATION_MACROS) or f"information_schema.{name}" in relations():
+            yield Edit(start, end, f"{INFORMATION}.{quote_identifier(name)}")
+    elif is_call:
+        if name == "generate_subscripts" and of_vector(lexemes, index + 3):
+            name = "vector_subscripts"
+        name = "formatted" if name == "format" else name
+        ours = name in MACROS or name in TABLE_MACROS
+        yield Edit(start, end, f"{SCHEMA}.{name}" if ours else quote_identifier(name))
+    elif name in relations():
+        yield Edit(start, end, f"{SCHEMA}.{quote_identifier(name)}")
+    else:
+        yield Edit(start, lexemes[index + 2].start, "")
+
+
+def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, None, int]:
+    """A call of current_setting, whose name is from `first` to `last`: the value, where PostgreSQL's is asked for.
+
+    A setting of the engine is asked for by DuckDB's function, which takes none but constant names. A custom setting is
+    a variable of the session.
+    """
+    from ...pg_catalog.static import SETTINGS
+
+    closing = matching_parenthesis(lexemes, last + 1) if text_at(lexemes, last + 1) == "(" else None
+    if closing is None or last + 2 >= closing:
+        return last + 1
+    name = lexemes[last + 2]
+    end = behind_type(lexemes, last + 4) if text_at(lexemes, last + 3) == "::" else last + 3
+    if text_at(lexemes, end) not in (",", ")"):
+        yield Edit(lexemes[first].start, lexemes[last].end, f"{SCHEMA}.setting")
+        return last + 1
+    value = SETTINGS.get(name.text.strip("'").lower())
+    if name.kind is Kind.STRING and value is not None:
+        yield Edit(lexemes[first].start, lexemes[closing].end, quote_string(value))
+        return closing + 1
+    if "." in (name.string or ""):
+        variable = f"CAST(getvariable({quote_string((name.string or '').lower())}) AS VARCHAR)"
+        missing = quote_string(f'unrecognized configuration parameter "{name.string}"')
+        comma = next(iter(commas(lexemes, last + 1, closing)), None)
+        start = f"(CASE WHEN {variable} IS NOT NULL OR ("
+        yield Edit(
+            lexemes[first].start, (comma or lexemes[closing - 1]).end, start if comma else f"{start}false"
+        )
+        yield Edit(
+            lexemes[closing].start, lexemes[closing].end, f") THEN {variable} ELSE error({missing}) END)"
+        )
+        return closing + 1 if comma is None else lexemes.index(comma) + 1
+    function = "current_setting" if name.kind is Kind.STRING else f"{SCHEMA}.setting"
+    yield Edit(lexemes[first].start, lexemes[last].end, function)
+    return last + 1
+
+
+def _strings(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
+    """PostgreSQL's text of an array as DuckDB's, and `main` as it is called here.
+
+    Only in a text about the catalog: in the user's tables a text means what it says.
+    """
+    for index, lexeme in enumerate(lexemes):
+        text = lexeme.text
+        if lexeme.kind is not Kind.STRING:
+            continue
+        if not meaning.has_public and (
+            text == "'^(main)$'" or (text == "'main'" and _names_schema(lexemes, index))
+        ):
+            yield Edit(lexeme.start, lexeme.end, text.replace("main", HOME))
+        elif text_at(lexemes, index - 1) in ("=", "<>", "!=") and (listed := as_list(lexeme)) is not None:
+            yield Edit(lexeme.start, lexeme.end, listed)
+
+
+def _names_schema(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a text is compared with the name of a schema, as far as can be seen, or cast to a schema."""
+    before = text_at(lexemes, index - 1)
+    in_list = before == "(" and text_at(lexemes, index - 2).upper() == "IN"
+    is_cast = text_at(lexemes, index + 1) == "::" and folded_at(lexemes, index + 2) == "regnamespace"
+    return in_list or is_cast or before in ("=", "<>", "!=")

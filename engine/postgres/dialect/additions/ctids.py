@@ -1,0 +1,206 @@
+"""`ctid`, by which PostgreSQL's clients read a table in parts, and find rows again that they change.
+
+DuckDB's postgres extension asks for the rows of `ctid BETWEEN '(0,0)'::tid AND '(1000,0)'::tid`, and deletes and
+updates those with the ctids that it has read. A row has no lasting place here. Its ctid is made of its key, or of all
+its values where the table has none: it is the same on every shard and node, whatever else changes. Whole numbers as
+keys are in it as they are. Of every other key it has a part of the hash: a change that could mean two different rows is
+refused.
+Promises: never another row than the one that was read. Rows that are equal in all columns have one ctid.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ....catalog.model import Table
+from ....errors import NotSupportedError
+from ....executor.context import Context
+from ....lazy import dataclass
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ....parser.names import name_at
+from ....types import quote_identifier
+from ...pg_catalog.contents import HOME
+from ..edits import Edit, edited, folded_at, text_at
+
+_OFFSETS = 32_767
+"""Rows of a page: clients read the number of a page as 32 bits with a sign, and that in it as 16."""
+_KEYS = 17_500_000_000_000
+"""Whole numbers from minus this up to this are told as they are; above twice this is the place of hashes."""
+_HASHED = 2 * _KEYS
+_SHORT = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
+_WHOLE = _SHORT | {"BIGINT", "UBIGINT"}
+_TID = re.compile(r"\s*\(\s*(\d+)\s*,\s*(\d+)\s*\)\s*")
+_VERBS = frozenset({"UPDATE", "DELETE"})
+_COUNTED = frozenset({"LIMIT", "GROUP", "ORDER", "DISTINCT", "FETCH", "OFFSET", "JOIN", "OVER"})
+_TOO_ALIKE = "error('two rows have the same ctid: name them by their values')"
+
+
+@dataclass(frozen=True, slots=True)
+class _Rows:
+    """The table whose ctids are meant. name: as it stands in the text. called: what its columns are qualified with."""
+
+    table: Table
+    name: str
+    called: str
+
+    @property
+    def key(self) -> str:
+        """The column that is the whole key and a whole number; empty if there is none."""
+        kinds = {column.name: column.type for column in self.table.columns}
+        names = self.table.primary_key
+        return names[0] if len(names) == 1 and kinds.get(names[0]) in _WHOLE else ""
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether no two rows can have the same ctid."""
+        return any(column.name == self.key and column.type in _SHORT for column in self.table.columns)
+
+    def identity(self, called: str) -> str:
+        """What tells a row from all others, as a text."""
+        names = self.table.primary_key or [column.name for column in self.table.columns]
+        listed = ", ".join(f"CAST({called}.{quote_identifier(name)} AS VARCHAR)" for name in names)
+        return f"CAST(to_json([{listed}]) AS VARCHAR)"
+
+    def number(self, called: str) -> str:
+        """The number of a row, of which its ctid is made."""
+        hashed = (
+            f"{_HASHED} + CAST('0x' || substr(md5({self.identity(called)}), 1, 15) AS BIGINT) % {_HASHED}"
+        )
+        if not self.key:
+            return f"({hashed})"
+        key = f"{called}.{quote_identifier(self.key)}"
+        if self.is_exact:
+            return f"({key} + {_KEYS})"
+        return f"(CASE WHEN {key} >= -{_KEYS} AND {key} < {_KEYS} THEN {key} + {_KEYS} ELSE {hashed} END)"
+
+    def has_numbers(self, numbers: list[int]) -> str:
+        """The condition for the rows with these numbers."""
+        listed = ", ".join(map(str, numbers))
+        if self.key and max(numbers) < _HASHED:
+            keys = ", ".join(str(number - _KEYS) for number in numbers)
+            return f"{self.called}.{quote_identifier(self.key)} IN ({keys})"
+        return f"{self.number(self.called)} IN ({listed}){self._guard(listed)}"
+
+    def has_number_of(self, value: str, source: str) -> str:
+        """The condition for the rows whose ctid is a column of `source`."""
+        # DuckDB's extension puts them into quotes.
+        parts = [f"CAST(split_part(trim({value}, '''() '), ',', {part}) AS BIGINT)" for part in (1, 2)]
+        number = f"({parts[0]} * {_OFFSETS} + {parts[1]} - 1)"
+        guard = "" if self.is_exact else self._guard(f"SELECT {number} FROM {source}")
+        return f"{self.number(self.called)} = {number}{guard}"
+
+    def _guard(self, numbers: str) -> str:
+        """What fails if one of the numbers means several rows."""
+        alike = (
+            f"SELECT count(DISTINCT {self.identity('one')}) AS alike FROM {self.name} AS one"
+            f" WHERE {self.number('one')} IN ({numbers}) GROUP BY {self.number('one')}"
+        )
+        return (
+            f" AND (SELECT CASE WHEN max(alike) > 1 THEN {_TOO_ALIKE} ELSE true END FROM ({alike}) AS found)"
+        )
+
+
+def with_ctids(context: Context, sql: str) -> str:
+    """The text without the word `ctid`; the same object if that means no table's. Raises NotSupportedError."""
+    lexemes = significant(sql)
+    places = [index for index in range(len(lexemes)) if folded_at(lexemes, index) == "ctid"]
+    rows = _rows(context, sql, lexemes) if places else None
+    if rows is None or any(column.name.lower() == "ctid" for column in rows.table.columns):
+        return sql
+    edits: list[Edit] = []
+    for index in places:
+        edits += _edits(sql, lexemes, index, rows)
+    return edited(sql, edits)
+
+
+def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
+    """The table that a statement reads or changes first."""
+    words = [lexeme.upper for lexeme in lexemes]
+    verb = next((word for word in words if word in _VERBS or word == "SELECT"), "")
+    if not verb or (verb != "UPDATE" and "FROM" not in words):
+        return None
+    start = words.index("UPDATE" if verb == "UPDATE" else "FROM") + 1
+    found = name_at(lexemes, start)
+    if found is None:
+        return None
+    name, end = found
+    gateway = context.gateway
+    if len(name) > 1 and name[-2].lower() == HOME and not gateway.has_schema(HOME):
+        name = ("main", name[-1])
+    table = gateway.find_listed(name)
+    if table is None:
+        return None
+    text = sql[lexemes[start].start : lexemes[end - 1].end]
+    end += text_at(lexemes, end).upper() == "AS"
+    is_alias = end < len(lexemes) and lexemes[end].kind in (Kind.WORD, Kind.QUOTED)
+    if is_alias and lexemes[end].upper not in ("WHERE", "SET", "USING", "FROM", "JOIN", *_COUNTED):
+        return _Rows(table, text, sql[lexemes[end].start : lexemes[end].end])
+    return _Rows(table, text, quote_identifier(table.name))
+
+
+def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator[Edit]:
+    """What is to be changed about the `ctid` at `index`. Raises NotSupportedError."""
+    first = index - 2 if text_at(lexemes, index - 1) == "." else index
+    start, follows = lexemes[first].start, text_at(lexemes, index + 1).upper()
+    if first != index and folded_at(lexemes, first) != _folded(rows.called):
+        raise _refused(lexemes[index], "of a table other than the first")
+    literal = _literal(lexemes, index + 2)
+    if follows == "BETWEEN" and literal is not None:
+        low, end = literal
+        upper = _literal(lexemes, end + 1)
+        if upper is not None:
+            low += text_at(lexemes, index + 2).endswith(
+                ",0)'"
+            )  # No row has this place: the next one is meant.
+            condition = "true"
+            if low > 0 or upper[0] < _OFFSETS << 31:
+                condition = f"({rows.number(rows.called)} BETWEEN {low} AND {upper[0]})"
+            yield Edit(start, lexemes[upper[1] - 1].end, condition)
+            return
+    if follows == "=" and literal is not None:
+        yield Edit(start, lexemes[literal[1] - 1].end, rows.has_numbers([literal[0]]))
+        return
+    if follows == "IN" and (closing := matching_parenthesis(lexemes, index + 2)) is not None:
+        listed = [_literal(lexemes, place) for place in range(index + 3, closing, 2)]
+        numbers = [one[0] for one in listed if one is not None]
+        if numbers and len(numbers) == len(listed):
+            yield Edit(start, lexemes[closing].end, rows.has_numbers(numbers))
+            return
+    words = [lexeme.upper for lexeme in lexemes]
+    if follows == "=" and folded_at(lexemes, index + 4) == "tid" and "FROM" in words[:index]:
+        source = name_at(lexemes, words.index("FROM") + 1)
+        value = lexemes[index + 2]
+        if source is not None and value.kind in (Kind.WORD, Kind.QUOTED):
+            given = sql[lexemes[words.index("FROM") + 1].start : lexemes[source[1] - 1].end]
+            yield Edit(start, lexemes[index + 4].end, rows.has_number_of(value.text, given))
+            return
+    if not rows.is_exact and (not _VERBS.isdisjoint(words) or not _COUNTED.isdisjoint(words)):
+        raise _refused(lexemes[index], "of a table without an integer key")
+    number = rows.number(rows.called)
+    shown = (
+        f"struct_pack(ctid_block := CAST({number} // {_OFFSETS} AS UINTEGER),"
+        f" ctid_offset := CAST({number} % {_OFFSETS} + 1 AS USMALLINT))"
+    )
+    is_item = follows in ("", ",", "FROM") and text_at(lexemes, first - 1).upper() in (",", "SELECT")
+    yield Edit(start, lexemes[index].end, f"{shown} AS ctid" if is_item else shown)
+
+
+def _literal(lexemes: list[Lexeme], index: int) -> tuple[int, int] | None:
+    """The number of the row with the ctid that is written at `index`, and the index behind it."""
+    text = lexemes[index].string if index < len(lexemes) else None
+    found = _TID.fullmatch(text) if text is not None else None
+    if found is None:
+        return None
+    is_cast = text_at(lexemes, index + 1) == "::" and folded_at(lexemes, index + 2) == "tid"
+    return int(found[1]) * _OFFSETS + int(found[2]) - 1, index + (3 if is_cast else 1)
+
+
+def _folded(called: str) -> str:
+    return called.strip('"').lower()
+
+
+def _refused(lexeme: Lexeme, what: str) -> NotSupportedError:
+    return NotSupportedError(
+        f"ctid {what} is not supported here", hint="Identify the rows by a key.", position=lexeme.start + 1
+    )

@@ -1,0 +1,205 @@
+"""Forms of PostgreSQL's SQL that DuckDB lacks, in a text about the catalog.
+
+    FROM f(x) [AS a]                      a function that gives one value: a row of one column
+    SELECT generate_series(1, n)          a row for each
+    indkey[0]                             vectors count from 0
+    = ANY(ARRAY(SELECT …))                = ANY(SELECT …)
+    pg_proc.oid = typreceive              functions of types go by their names
+    relname LIKE 'pg\\_%'                 a backslash escapes
+    t.xmin                                nothing has changed: 0
+    format('%I', …)                       our macro; elsewhere it is DuckDB's function
+    (d).*                                 the fields of a value, in any text: d.*
+    EXISTS (SELECT FROM …)                rows without columns, in any text: one that stands for none
+
+Leaves to others: names and casts (`catalog_queries.py`, `missing_types.py`), functions that any text may call
+(`renamed_functions.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis
+from ...pg_catalog.functions import MACROS, TABLE_MACROS
+from ...pg_catalog.layout import SCHEMA
+from ..edits import Edit, commas, folded_at, text_at
+from .words import as_name
+
+NO_COLUMN = "?none?"
+"""What the column is called that a query gets which has none."""
+
+_SCALARS = (
+    {"string_to_array", "regexp_split_to_array", "generate_subscripts"} | MACROS.keys()
+) - TABLE_MACROS.keys()
+_VECTORS = frozenset({"indkey", "indclass", "indoption", "indcollation", "proargtypes"})
+_OF_TYPES = frozenset(
+    {
+        *("typinput", "typoutput", "typreceive", "typsend"),
+        *("typmodin", "typmodout", "typanalyze", "typsubscript"),
+    }
+)
+_NO_ALIASES = frozenset(
+    {
+        "WHERE",
+        "GROUP",
+        "ORDER",
+        "HAVING",
+        "LIMIT",
+        "OFFSET",
+        "UNION",
+        "EXCEPT",
+        "INTERSECT",
+        "JOIN",
+        "LEFT",
+        "RIGHT",
+    }
+    | {"FULL", "INNER", "CROSS", "NATURAL", "ON", "USING", "WITH", "WINDOW", "FETCH"}
+)
+
+
+def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """What is to be changed, wherever it stands."""
+    for index, lexeme in enumerate(lexemes):
+        name, follows = folded_at(lexemes, index), text_at(lexemes, index + 1)
+        if name in _VECTORS and follows == "[":
+            yield from _subscript(lexemes, index + 1)
+        elif name in _OF_TYPES:
+            yield from _function_of_type(lexemes, index)
+        elif name == "xmin" and text_at(lexemes, index - 1) == ".":
+            yield Edit(lexemes[index - 2].start, lexeme.end, "0")
+        elif lexeme.upper in ("LIKE", "ILIKE") and text_at(lexemes, index + 2).upper() != "ESCAPE":
+            if lexemes[index + 1 :] and lexemes[index + 1].kind is Kind.STRING and "\\" in follows:
+                yield Edit(lexemes[index + 1].end, lexemes[index + 1].end, " ESCAPE '\\'", closes=True)
+        elif follows == "(" and (closing := matching_parenthesis(lexemes, index + 1)) is not None:
+            yield from _call(lexemes, index, name, closing)
+
+
+def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """Values all of whose fields are asked for, and rows of which none is."""
+    for index, lexeme in enumerate(lexemes):
+        is_name = text_at(lexemes, index - 1).upper() in ("AS", ".")
+        is_empty = text_at(lexemes, index + 1).upper() in ("FROM", "WHERE", ")", ";", "")
+        if lexeme.upper == "SELECT" and is_empty and not is_name:
+            yield Edit(lexeme.end, lexeme.end, f' 1 AS "{NO_COLUMN}"')
+    for index in range(1, len(lexemes) - 3):
+        behind = [lexeme.text for lexeme in lexemes[index + 1 : index + 4]]
+        if behind == [")", ".", "*"] and lexemes[index - 1].text == "(" and folded_at(lexemes, index):
+            yield Edit(lexemes[index - 1].start, lexemes[index + 1].end, as_name(lexemes[index]))
+
+
+def functions_in_from(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """Functions that give one value, where a FROM has them."""
+    for index in range(len(lexemes) - 1):
+        name = folded_at(lexemes, index)
+        if name in _SCALARS and lexemes[index + 1].text == "(" and is_in_from(lexemes, index):
+            closing = matching_parenthesis(lexemes, index + 1)
+            if closing is not None:
+                yield from _scalar_in_from(lexemes, index, name, closing)
+
+
+def of_vector(lexemes: list[Lexeme], opening: int) -> bool:
+    """Whether the first argument is a column that PostgreSQL counts from 0."""
+    comma = next((i for i in range(opening, len(lexemes)) if lexemes[i].text == ","), opening)
+    return folded_at(lexemes, comma - 1) in _VECTORS
+
+
+def _call(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
+    """A call of the function at `index`, whose arguments end at `closing`."""
+    lexeme = lexemes[index]
+    if name == "format" and lexeme.kind is Kind.WORD:
+        yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.formatted")
+    if name == "any" and folded_at(lexemes, index + 2) == "array" and text_at(lexemes, index + 3) == "(":
+        if matching_parenthesis(lexemes, index + 3) == closing - 1:
+            yield Edit(lexemes[index + 2].start, lexemes[index + 2].end, "")
+    elif name == "generate_series" and not is_in_from(lexemes, index):
+        start = lexemes[index - 2].start if text_at(lexemes, index - 1) == "." else lexeme.start
+        yield Edit(start, start, "unnest(")
+        yield Edit(lexemes[closing].end, lexemes[closing].end, ")", closes=True)
+
+
+def _scalar_in_from(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
+    """A function that gives one value, or the rows of one column, in a FROM: the column has the item's name."""
+    first = index - 2 if text_at(lexemes, index - 1) == "." else index
+    end = lexemes[closing].end
+    alias = alias_behind(lexemes, closing)
+    if text_at(lexemes, closing + 1).upper() == "WITH":
+        return
+    yield Edit(lexemes[first].start, lexemes[first].start, "(SELECT ")
+    if alias is None:
+        yield Edit(end, end, f") AS {name}({name})", closes=True)
+        return
+    yield Edit(end, end, ")", closes=True)
+    if text_at(lexemes, alias + 1) != "(":
+        known = lexemes[alias]
+        yield Edit(known.end, known.end, f"({as_name(known)})", closes=True)
+
+
+def alias_behind(lexemes: list[Lexeme], closing: int) -> int | None:
+    """The index of the alias of an item in a FROM that ends at `closing`; None if it has none."""
+    alias = closing + (2 if text_at(lexemes, closing + 1).upper() == "AS" else 1)
+    return alias if folded_at(lexemes, alias) and lexemes[alias].upper not in _NO_ALIASES else None
+
+
+def unnest_of_several(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
+    """Lists side by side, and the number of each row if that is asked for."""
+    yield Edit(lexemes[index].start, lexemes[index].start, "(SELECT ")
+    between = commas(lexemes, index + 1, closing)
+    for comma in between:
+        yield Edit(comma.start, comma.end, "), unnest(")
+    numbers = ""
+    end = lexemes[closing].end
+    if (
+        text_at(lexemes, closing + 1).upper() == "WITH"
+        and text_at(lexemes, closing + 2).upper() == "ORDINALITY"
+    ):
+        first = "".join(lexeme.text for lexeme in lexemes[index + 2 :] if lexeme.start < between[0].start)
+        numbers = f", generate_subscripts({first}, 1)"
+        end = lexemes[closing + 2].end
+    yield Edit(lexemes[closing].start, end, f"){numbers})")
+
+
+def _subscript(lexemes: list[Lexeme], opening: int) -> Iterator[Edit]:
+    """An element of a vector, or a part of it."""
+    depth = 0
+    for lexeme in lexemes[opening:]:
+        depth += (lexeme.text in ("[", "(")) - (lexeme.text in ("]", ")"))
+        if depth == 0 or (depth == 1 and lexeme.text == ":"):
+            yield Edit(lexeme.start, lexeme.start, " + 1", closes=True)
+        if depth == 0:
+            return
+
+
+def _function_of_type(lexemes: list[Lexeme], index: int) -> Iterator[Edit]:
+    """A function of a type beside the OID of one, or beside 0 for none: by their names, which such a column holds."""
+    if text_at(lexemes, index + 1) in ("=", "<>", "!=") and text_at(lexemes, index + 2) == "0":
+        yield Edit(lexemes[index + 2].start, lexemes[index + 2].end, "'-'")
+        return
+    after = index + 4 if text_at(lexemes, index + 3) == "." else index + 2
+    before = index - 4 if text_at(lexemes, index - 1) == "." else index - 2
+    if text_at(lexemes, index + 1) == "=" and folded_at(lexemes, after) == "oid":
+        yield Edit(lexemes[after].start, lexemes[after].end, "proname")
+    elif text_at(lexemes, before + 1) == "=" and folded_at(lexemes, before) == "oid":
+        yield Edit(lexemes[before].start, lexemes[before].end, "proname")
+        if text_at(lexemes, index + 1) == "::" and folded_at(lexemes, index + 2) == "oid":
+            yield Edit(lexemes[index + 1].start, lexemes[index + 2].end, "")
+
+
+def is_in_from(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether an item stands in the list of a query's FROM, not in `trim(x FROM y)` or behind IS DISTINCT FROM."""
+    depth = 0
+    found = False
+    for place in range(index - 1, -1, -1):
+        word, before = lexemes[place].upper, text_at(lexemes, place - 1).upper()
+        depth += (lexemes[place].text == ")") - (lexemes[place].text == "(")
+        if depth < 0:
+            return False
+        if depth > 0:
+            continue
+        if word == "SELECT":
+            return found
+        if word in ("WHERE", "ON", "BY", "HAVING") and not found:
+            return False
+        if word == "JOIN" or (word == "FROM" and before in ("", "(", ")")):
+            return True
+        found = found or (word == "FROM" and before != "DISTINCT")
+    return False

@@ -1,0 +1,174 @@
+"""A GROUP BY of a table's primary key, beside which PostgreSQL lets a query name all columns of that table.
+
+    SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id
+    SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id, a.name
+
+Promises: the groups stay the same, since the key tells the row. Where it is not certain that a name means such a
+table, or its key, the text stays, and DuckDB judges it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from ....catalog.model import Table
+from ....lazy import dataclass
+from ....parser.lexer import Kind
+from ....parser.names import folded, name_at
+from ....parser.reader import Reader
+from ....types import quote_identifier
+from ..column_names import select_items
+from ..edits import Edit, edited
+from ..operands import is_column
+from .forms import alias_behind
+
+Lookup = Callable[[tuple[str, ...]], Table | None]
+
+_BEHIND_QUERY = frozenset({"UNION", "EXCEPT", "INTERSECT", "RETURNING", "ON", "SHARD", "WITH"})
+_BEHIND_GROUPS = _BEHIND_QUERY | {"HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR"}
+_UNCERTAIN = frozenset({"ALL", "DISTINCT", "ROLLUP", "CUBE", "GROUPING", "PIVOT", "UNPIVOT", "SEMI", "ANTI"})
+_AGGREGATES = frozenset({"COUNT", "SUM", "AVG", "MIN", "MAX", "ARRAY_AGG", "STRING_AGG", "ANY_VALUE"})
+"""The usual ones. A column inside of another is grouped by although it need not be, which does no harm."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Source:
+    """A table in a FROM. called: what its columns are qualified with, folded."""
+
+    table: Table
+    called: str
+
+
+def with_dependent_columns(sql: str, lookup: Lookup) -> str:
+    """The text in which such columns are grouped by, too; the same object if there are none."""
+    reader = Reader(sql)
+    edits = [
+        edit
+        for index in range(reader.end - 2)
+        if (reader.word(index), reader.word(index + 1)) == ("GROUP", "BY")
+        for edit in _added(reader, index, lookup)
+    ]
+    return edited(sql, edits) if edits else sql
+
+
+def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
+    """What is put behind the GROUP BY at this index."""
+    before = _level(reader, range(group, -1, -1), frozenset({"SELECT"}))
+    select, end = before[-1] - 1, _level(reader, range(group, reader.end), _BEHIND_GROUPS)[-1] + 1
+    own = [at for at in range(select, end) if reader.depths[at] == reader.depths[group]]
+    start = next((at for at in own if reader.word(at) == "FROM" and reader.word(at - 1) != "DISTINCT"), None)
+    if reader.word(select) != "SELECT" or start is None or start > group:
+        return
+    own = _with_joins(reader, own, start, group)
+    words = {reader.word(at) for at in own if at > start}
+    if words & _UNCERTAIN:
+        return
+    items = list(select_items(reader.lexemes, select + 1))
+    grouped = {_column(reader, items, *span) for span in reader.listed(group + 2, end)}
+    last = _level(reader, range(group, reader.end), _BEHIND_QUERY)[-1] + 1
+    named = {*_named(reader, select + 1, start), *_named(reader, end, last)}
+    is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then be of several tables.
+    for source in _sources(reader, [at for at in own if start <= at < group], lookup):
+        known = {name for called, name in grouped if called == source.called or not (called or is_shared)}
+        key = set(map(folded, source.table.primary_key))
+        wanted = {name for called, name in named if called in (source.called, "")}
+        for column in source.table.columns if key and key <= known else ():
+            if folded(column.name) not in known and {folded(column.name), "*"} & wanted:
+                place = reader.lexemes[end - 1].end
+                text = f", {quote_identifier(source.called)}.{quote_identifier(column.name)}"
+                yield Edit(place, place, text, closes=True)
+
+
+def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[int]:
+    """These indexes, and those inside of parenthesized joins between `start` and `end`, as pg_dump writes them."""
+    found = list(own)
+    for at in found:
+        closing = reader.closing(at) if start < at < end and reader.symbol(at) == "(" else None
+        is_join = _begins_source(reader, at - 1) and reader.word(at + 1) not in (
+            "SELECT",
+            "WITH",
+            "VALUES",
+            "FROM",
+        )
+        if closing is not None and is_join and alias_behind(reader.lexemes, closing) is None:
+            found += [
+                inner for inner in range(at + 1, closing) if reader.depths[inner] == reader.depths[at] + 1
+            ]
+    return sorted(found)
+
+
+def _begins_source(reader: Reader, at: int) -> bool:
+    """Whether an item of FROM follows, perhaps inside of parentheses."""
+    while reader.symbol(at) == "(":
+        at -= 1
+    return (reader.word(at) in ("FROM", "JOIN") and reader.word(at - 1) != "DISTINCT") or reader.symbol(
+        at
+    ) == ","
+
+
+def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
+    """These indexes, until the parenthesis of the first is left or one of these words stands in it."""
+    depth, found = reader.depths[indexes[0]], list[int]()
+    for at in indexes:
+        is_end = reader.depths[at] == depth and reader.word(at) in ends and reader.symbol(at - 1) != "."
+        if reader.depths[at] < depth or (is_end and reader.word(at + 1) != "TIME"):
+            break
+        found.append(at)
+    return found
+
+
+def _column(reader: Reader, items: list[tuple[int, int]], first: int, last: int) -> tuple[str, str]:
+    """(table, column) of what is grouped by, folded; empty what is not written, and both if it is no column."""
+    lexemes = reader.lexemes
+    if last - first == 1 and lexemes[first].text in map(str, range(1, len(items) + 1)):
+        number = int(lexemes[first].text)
+        if any(reader.symbol(end - 1) == "*" for _, end in items[:number]):
+            return "", ""
+        first, last = items[number - 1]
+        last -= 2 if reader.word(last - 2) == "AS" else 0
+    if last - first > 3 or not is_column(lexemes, first, last):
+        return "", ""
+    return folded(lexemes[first].identifier) if last - first > 1 else "", folded(lexemes[last - 1].identifier)
+
+
+def _named(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
+    """(table, column) of the names and stars outside of aggregates."""
+    lexemes, index = reader.lexemes, start
+    while index < end:
+        if reader.word(index) in _AGGREGATES and reader.symbol(index + 1) == "(":
+            closing = reader.closing(index + 1) or end
+            index = index if reader.word(closing + 1) == "OVER" else closing
+        is_star = reader.symbol(index) == "*" and (index == start or reader.symbol(index - 1) in (".", ","))
+        is_name = index < end and lexemes[index].kind in (Kind.WORD, Kind.QUOTED)
+        if is_star or (is_name and reader.word(index - 1) != "AS"):
+            called = lexemes[index - 2].identifier if reader.symbol(index - 1) == "." else ""
+            yield folded(called), folded(lexemes[index].identifier)
+        index += 1
+
+
+def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source]:
+    """The tables of a FROM. own: the indexes from it to the GROUP BY that are in no further parenthesis."""
+    lexemes = reader.lexemes
+    for at in own:
+        is_inside = reader.symbol(at) != "(" or at + 1 in own
+        found = name_at(lexemes, at + 1) if is_inside and _begins_source(reader, at) else None
+        if found is None or (len(found[0]) == 1 and _may_be_of_with(reader, found[0][0])):
+            continue
+        name, behind = found
+        alias = alias_behind(lexemes, behind - 1)
+        table = lookup(name)
+        if table is not None and reader.symbol(behind if alias is None else alias + 1) != "(":
+            yield _Source(table, folded(name[-1] if alias is None else lexemes[alias].identifier))
+
+
+def _may_be_of_with(reader: Reader, name: str) -> bool:
+    """Whether a WITH may give a query this name, which then hides the table."""
+    return any(
+        folded(reader.lexemes[at].identifier) == folded(name)
+        and (
+            reader.word(at - 1) in ("WITH", "RECURSIVE")
+            or (reader.symbol(at - 2), reader.symbol(at - 1)) == (")", ",")
+        )
+        and (reader.word(at + 1) in ("AS", "USING") or reader.symbol(at + 1) == "(")
+        for at in range(2 if reader.word(0) != "WITH" else 1, reader.end)
+    )

@@ -1,0 +1,183 @@
+"""Functions that PostgreSQL has and DuckDB has under another name or in another form, in any text.
+
+    jsonb_build_object('a', b)            json_object('a', b)
+    json_agg(a ORDER BY b)                to_json(array_agg(a ORDER BY b))
+    to_char(at, 'YYYY-MM')                strftime(at, '%Y-%m')
+    to_date(a, 'DD.MM.YYYY')              CAST(strptime(a, '%d.%m.%Y') AS DATE)
+    encode(a, 'hex')                      lower(hex(a))
+
+What takes their place is DuckDB's alone, so views and logs that keep it need nothing of ours.
+Leaves to others: functions about the catalog (`pg_catalog/functions.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from ....errors import NotSupportedError
+from ....lazy import dataclass
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis
+from ....types import quote_string
+from ..column_names import behind_call
+from ..edits import Edit, commas, folded_at, text_at
+from .forms import alias_behind, is_in_from
+from .templates import AT_RUN_TIME, to_read, to_write
+from .zones import ZONE, abbreviating
+
+_JSON_TYPES = "".join(
+    f" WHEN '{ours}' THEN '{theirs}'"
+    for ours, theirs in {
+        "OBJECT": "object",
+        "ARRAY": "array",
+        "VARCHAR": "string",
+        "BOOLEAN": "boolean",
+        "NULL": "null",
+        "BIGINT": "number",
+        "UBIGINT": "number",
+        "DOUBLE": "number",
+    }.items()
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Form:
+    """What stands for a function's name, before the parenthesis that ends its arguments, and behind the call."""
+
+    name: str
+    inside: str = ""
+    behind: str = ""
+
+
+_OF_JSON = {
+    "build_object": _Form("json_object"),
+    "build_array": _Form("json_array"),
+    "agg": _Form("to_json(array_agg", behind=")"),
+    "object_agg": _Form("json_group_object"),
+    "array_length": _Form("json_array_length"),
+    "array_elements": _Form("unnest(CAST", " AS JSON[]", ")"),
+    "array_elements_text": _Form("unnest(CAST", " AS VARCHAR[]", ")"),
+    "object_keys": _Form("unnest(json_keys", behind=")"),
+    "typeof": _Form("CASE json_type", behind=f"{_JSON_TYPES} END"),
+}
+_FORMS = {f"{kind}_{name}": form for name, form in _OF_JSON.items() for kind in ("json", "jsonb")}
+_FORMS |= {"to_jsonb": _Form("to_json"), "btrim": _Form("trim"), "uuid_generate_v4": _Form("uuidv4")}
+del _FORMS["json_array_length"]  # DuckDB has it.
+_ESCAPED = (
+    ", '..'), lambda duckraft_byte: CASE WHEN duckraft_byte = '5C' THEN '\\\\' WHEN duckraft_byte BETWEEN '01' AND '7F'"
+    " THEN chr(CAST('0x' || duckraft_byte AS INTEGER))"
+    " ELSE '\\' || lpad(to_base(CAST('0x' || duckraft_byte AS INTEGER), 8), 3, '0') END), '')"
+)
+_CODES = {
+    ("encode", "'hex'"): _Form("lower(hex", behind=")"),
+    ("encode", "'base64'"): _Form(
+        "regexp_replace(to_base64", behind=", '([A-Za-z0-9+/]{76})', '\\1\n', 'g')"
+    ),
+    ("encode", "'escape'"): _Form("array_to_string(list_transform(regexp_extract_all(hex", behind=_ESCAPED),
+    ("decode", "'hex'"): _Form("unhex"),
+    ("decode", "'base64'"): _Form("from_base64"),
+}
+"""By function and what it is told as its second argument."""
+_INSTEAD_OF_PG_DUMP = (
+    "pg_dump is not supported. Use .dump in the duckraft shell to print the database as SQL, or EXPORT "
+    "DATABASE to write it to files."
+)
+_READ_AS = {"to_date": "DATE", "to_timestamp": "TIMESTAMPTZ"}
+_DEFINING = frozenset({"MACRO", "FUNCTION", "EXISTS", "INTO", "TABLE"})
+
+
+def calls(
+    lexemes: list[Lexeme], is_macro: Callable[[str], bool], time_zone: Callable[[], str]
+) -> Iterator[Edit]:
+    """What is to be changed. Raises errors.NotSupportedError.
+
+    is_macro: whether the user has a macro of this name. time_zone: gives the session's.
+    """
+    for index, lexeme in enumerate(lexemes):
+        name = folded_at(lexemes, index)
+        if name == "acldefault" and text_at(lexemes, index + 1) == "(":
+            raise _refused(name, lexeme, "this catalog", _INSTEAD_OF_PG_DUMP)
+        if name not in _FORMS and name not in _READ_AS and name not in ("to_char", "encode", "decode"):
+            continue
+        closing = matching_parenthesis(lexemes, index + 1) if text_at(lexemes, index + 1) == "(" else None
+        if closing is None or text_at(lexemes, index - 1).upper() in _DEFINING or is_macro(name):
+            continue
+        start = lexeme.start
+        if text_at(lexemes, index - 1) == ".":
+            if folded_at(lexemes, index - 2) != "pg_catalog":
+                continue
+            start = lexemes[index - 2].start
+        code = _CODES.get((name, lexemes[closing - 1].text.lower()))
+        if name in _FORMS:
+            form = _FORMS[name]
+        elif code is not None and text_at(lexemes, closing - 2) == ",":
+            form = code
+            yield Edit(lexemes[closing - 2].start, lexemes[closing - 1].end, "")
+        elif name in ("encode", "decode"):
+            continue
+        else:
+            between = commas(lexemes, index + 1, closing)
+            if len(between) != 1 or lexemes[closing - 1] is between[0]:
+                continue
+            template = lexemes[lexemes.index(between[0]) + 1 : closing]
+            format_sql, form = _with_template(name, template, time_zone)
+            yield Edit(template[0].start, template[-1].end, format_sql)
+        end = lexemes[behind_call(lexemes, index + 1, len(lexemes)) - 1].end
+        yield Edit(start, lexeme.end, form.name)
+        yield Edit(lexemes[closing].start, lexemes[closing].start, form.inside, closes=True)
+        yield Edit(end, end, form.behind + _column(lexemes, index, form, closing), closes=True)
+        alias = alias_behind(lexemes, closing) if form.inside and is_in_from(lexemes, index) else None
+        if alias is not None and _has_value(lexemes, folded_at(lexemes, alias)):
+            yield Edit(lexemes[alias].end, lexemes[alias].end, "(value)", closes=True)
+
+
+def _column(lexemes: list[Lexeme], index: int, form: _Form, closing: int) -> str:
+    """What gives the rows of a function in a FROM the name that they have in PostgreSQL, if the text gives none."""
+    if not form.name.startswith("unnest") or not is_in_from(lexemes, index):
+        return ""
+    if alias_behind(lexemes, closing) is not None or text_at(lexemes, closing + 1).upper() == "WITH":
+        return ""
+    return " AS value" if form.inside else f" AS {folded_at(lexemes, index)}"
+
+
+def _has_value(lexemes: list[Lexeme], alias: str) -> bool:
+    """Whether `alias.value` is asked for, which DuckDB would take for a field of each element."""
+    names = [folded_at([lexeme], 0) or lexeme.text for lexeme in lexemes]
+    return any(names[index : index + 3] == [alias, ".", "value"] for index in range(len(names)))
+
+
+def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], str]) -> tuple[str, _Form]:
+    """The format for DuckDB in the place of the template, and the form of the call. Raises errors.NotSupportedError."""
+    form = _Form("strftime") if name == "to_char" else _Form("CAST(strptime", f") AS {_READ_AS[name]}")
+    first = template[0]
+    is_alone = text_at(template, 1) in ("", "::")
+    if first.kind is Kind.PARAMETER and is_alone:
+        return AT_RUN_TIME.format("".join(lexeme.text for lexeme in template)), form
+    if first.kind is not Kind.STRING or not first.text.startswith("'") or not is_alone:
+        hint = "Use a string literal, such as 'YYYY-MM-DD'."
+        raise _refused(name, first, "a non-constant template", hint)
+    text = first.text[1:-1].replace("''", "'")
+    found = to_write(text) if name == "to_char" else to_read(text)
+    if found is None:
+        raise _refused(name, first, f"the template {first.text}", _hint(name, text))
+    known, function = found
+    if ZONE in known:
+        before, behind = abbreviating(time_zone())
+        form = _Form(f"{before}strftime", behind=behind)
+    if function:
+        form = _Form(f"{function}({form.name}", behind=f"{form.behind})")
+    return quote_string(known), form
+
+
+def _hint(name: str, template: str) -> str:
+    if name != "to_char":
+        return "Use strptime(text, '%d.%m.%y') to parse a time with a DuckDB format."
+    if not template.strip("FMSL90,.DG "):
+        return "Use format('{:,.2f}', 1234.5) to format a number."
+    return (
+        "Quote literal text, as in 'YYYY\"T\"MM', and use FMMonth and FMDay for names. Or use strftime(at, "
+        "'%d %B %Y') with a DuckDB format."
+    )
+
+
+def _refused(name: str, at: Lexeme, what: str, hint: str) -> NotSupportedError:
+    return NotSupportedError(f"{name}() with {what} is not supported", hint=hint, position=at.start + 1)

@@ -1,0 +1,71 @@
+"""The sequence of a column, where a function draws from it: rights and routes are told by a sequence's name.
+
+    setval(pg_get_serial_sequence('orders', 'id'), 7)      setval('"main"."orders_id_seq"', 7)
+
+Leaves to others: the function in every other place (`pg_catalog/functions.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....access.builtin import SEQUENCE_FUNCTIONS
+from ....errors import ProgrammingError
+from ....executor.context import Context
+from ....gateway.column_sequences import column_sequences
+from ....parser.lexer import Lexeme, matching_parenthesis, significant
+from ....parser.names import folded, name_at
+from ....types import quote_identifier, quote_string
+from ..edits import Edit, edited, folded_at, text_at
+from .tables import table_named
+
+
+def with_sequences(context: Context, sql: str) -> str:
+    """The text with their names; the same object if it has no such call. Raises ProgrammingError."""
+    edits = list(_edits(context, significant(sql)))
+    return edited(sql, edits) if edits else sql
+
+
+def _edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
+    for index in range(len(lexemes)):
+        if folded_at(lexemes, index) != "pg_get_serial_sequence" or text_at(lexemes, index + 1) != "(":
+            continue
+        first, call = _qualified(lexemes, index), _qualified(lexemes, index) - 2
+        closing, end = matching_parenthesis(lexemes, index + 1), matching_parenthesis(lexemes, call + 1)
+        if folded_at(lexemes, call) not in SEQUENCE_FUNCTIONS or closing is None or end is None:
+            continue
+        given = [
+            lexemes[at].string
+            for at in range(index + 2, closing)
+            if lexemes[at].text not in (",", "::") and lexemes[at - 1].text != "::"
+        ]
+        if len(given) != 2 or given[0] is None or given[1] is None:
+            continue
+        name = _sequence(context, given[0], given[1])
+        if name is None:
+            # Its other arguments stay: with an aggregate among them, the query has one row.
+            yield Edit(lexemes[_qualified(lexemes, call)].start, lexemes[closing].end, "CAST(row(NULL")
+            yield Edit(lexemes[end].end, lexemes[end].end, "[1] AS BIGINT)", closes=True)
+        else:
+            yield Edit(lexemes[first].start, lexemes[closing].end, quote_string(name))
+
+
+def _qualified(lexemes: list[Lexeme], index: int) -> int:
+    """The index at which the name of a function begins."""
+    return index - 2 if text_at(lexemes, index - 1) == "." else index
+
+
+def _sequence(context: Context, relation: str, column: str) -> str | None:
+    """The name of a column's sequence, as it is written; None if it has none. Raises ProgrammingError."""
+    found = name_at(significant(relation), 0)
+    table = None if found is None else table_named(context, found[0])
+    if table is None:
+        raise ProgrammingError(f'relation "{relation}" does not exist', sqlstate="42P01")
+    if all(folded(known.name) != folded(column) for known in table.columns):
+        raise ProgrammingError(
+            f'column "{column}" of relation "{table.name}" does not exist', sqlstate="42703"
+        )
+    sequence = column_sequences(context.gateway, table).get(folded(column))
+    return (
+        None if sequence is None else f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
+    )

@@ -1,0 +1,104 @@
+"""Gives a column list to an INSERT that has fewer values than its table has columns.
+
+    INSERT INTO t VALUES (1, 'a')      INSERT INTO t ("id", "name") VALUES (1, 'a')
+
+PostgreSQL fills the trailing columns with their defaults, so old statements survive ADD COLUMN. DuckDB rejects them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from functools import cache
+
+from ....commands.describe import describe, parameter_count
+from ....errors import ProgrammingError
+from ....executor.context import Context
+from ....gateway.columns import insertable_columns
+from ....parser.insert import parse_insert
+from ....parser.lexer import Kind, read_lexemes, significant
+from ....parser.names import name_at
+from ....parser.reader import Reader
+from ....parser.target import name_of_target
+from ....storage import duck
+from ....types import quote_identifier
+from ..column_names import select_items
+from ..edits import Edit, edited
+from .tables import table_named
+
+_PART = r'(?>"(?:[^"]|"")+"|\w+)'
+_UNLISTED = re.compile(
+    rf"\binsert\s++(?:into\s++(?P<name>{_PART}(?:\s*+\.\s*+{_PART})*)\s*+(?:as\s++{_PART}\s*+)?)?"
+    r"(?=(?P<values>values\s*+\()|[(\s]*+(?:select|with|table|values\s*+\()\b)",
+    re.IGNORECASE,
+)
+"""The start of an INSERT without a column list. That of a MERGE has no name."""
+
+
+def with_column_lists(context: Context, sql: str, translate: Callable[[str], str]) -> str:
+    """Returns the statement with these lists, or the same object if it needs none.
+
+    translate: translates a query whose columns must be counted.
+    """
+    edits = list(_edits(context, sql, translate))
+    return edited(sql, edits) if edits else sql
+
+
+def _edits(context: Context, sql: str, translate: Callable[[str], str]) -> Iterator[Edit]:
+    starts = cache(lambda: {lexeme.start for lexeme in significant(sql)})
+    for found in _UNLISTED.finditer(sql):
+        if found.start() and found.start() not in starts():
+            continue  # It is inside a string or a comment.
+        named = name_at(significant(found["name"]), 0) if found["name"] else None
+        name = name_of_target(sql) if named is None else named[0]
+        if found["values"]:
+            count = _row_width(sql, found.end("values"))
+        else:
+            count = _query_width(context, sql, found, translate)
+        columns = _columns(context, name, count) if name and count else []
+        if 0 < count < len(columns):
+            yield Edit(found.end(), found.end(), f" ({', '.join(map(quote_identifier, columns[:count]))}) ")
+
+
+def _row_width(sql: str, start: int) -> int:
+    """Counts the values of the row that has been opened at `start`. The other rows may be too many to read."""
+    depth, count = 0, 1
+    for lexeme in read_lexemes(sql, start):
+        if lexeme.kind is Kind.SYMBOL:
+            depth += (lexeme.text in ("(", "[", "{")) - (lexeme.text in (")", "]", "}"))
+            count += depth == 0 and lexeme.text == ","
+            if depth < 0:
+                break
+    return count
+
+
+def _query_width(context: Context, sql: str, found: re.Match[str], translate: Callable[[str], str]) -> int:
+    """Counts the columns of an INSERT's query. Returns 0 if it is invalid, which running the statement reports."""
+    reader = Reader(sql[found.end() :])
+    if reader.word(0) == "SELECT" and reader.word(2) != "ON":
+        ends = (at for at in range(reader.end) if reader.depths[at] < 0 or _ends_query(reader, at))
+        lexemes = reader.lexemes[: next(ends, reader.end)]
+        if not any(one.text == "*" or one.upper in ("COLUMNS", "UNNEST") for one in lexemes):
+            return sum(first < last for first, last in select_items(lexemes, 1))
+    if (parts := parse_insert(sql)) is None or parts.body_start < found.start():
+        return 0
+    query = context.to_bind(translate(parts.query))
+    try:
+        return len(describe(context, query, [None] * parameter_count(query)).columns or ())
+    except ProgrammingError:
+        return 0
+
+
+def _ends_query(reader: Reader, at: int) -> bool:
+    return reader.depths[at] == 0 and reader.word(at) in ("FROM", "ON", "RETURNING")
+
+
+def _columns(context: Context, name: tuple[str, ...], count: int) -> list[str]:
+    """Returns the columns that an INSERT can fill, or none if `count` values are known to be enough."""
+    if name[-1].lower() in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
+        described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
+        return [row[0] for row in described]
+    table = table_named(context, name)
+    if table is None or len(table.columns) <= count:
+        return []
+    return [one.column.name for one in insertable_columns(context.gateway, table)]

@@ -1,0 +1,43 @@
+"""The tables and sequences of the catalog that names in a client's text mean, before that is translated."""
+
+from __future__ import annotations
+
+from ....catalog.model import Sequence, Table
+from ....executor.context import Context
+from ....gateway.home import HOME as HOME_DATABASE
+from ....parser.search_path import MAIN, SearchPath
+from ...pg_catalog.contents import HOME
+
+
+def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
+    """The one that a name means in a session; None if there is none, or that is not certain."""
+    found = (context.gateway.catalog.sequence(schema, name[-1]) for schema in _schemas(context, name))
+    return next(filter(None, found), None)
+
+
+def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
+    """The one that a name means in a session; None if it means something else, or that is not certain."""
+    catalog, last = context.gateway.catalog, name[-1].lower()
+    for schema in _schemas(context, name):
+        table = catalog.listed_table(schema, last)
+        if table is not None or any(known.key == ("VIEW", schema, last) for known in catalog.definitions):
+            return table
+    return None
+
+
+def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:
+    """Those of the catalog in which a name is looked for, in order."""
+    gateway = context.gateway
+    *qualifiers, last = (part.lower() for part in name)
+    if len(qualifiers) == 2 and qualifiers[0] in (gateway.name.lower(), HOME_DATABASE):
+        del qualifiers[0]
+    if qualifiers == [HOME] and not gateway.has_schema(HOME):
+        return [MAIN]
+    if qualifiers:
+        return qualifiers if len(qualifiers) == 1 else []
+    path = (context.search_path or SearchPath()).searched
+    if last in context.temporaries or any(
+        place.database.lower() not in ("", HOME_DATABASE) for place in path
+    ):
+        return []
+    return [place.schema.lower() for place in path]

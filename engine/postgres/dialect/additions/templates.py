@@ -1,0 +1,119 @@
+"""PostgreSQL's templates of dates and times, such as 'YYYY-MM-DD HH24:MI', as formats of DuckDB's `strftime`.
+
+Promises: the format gives what PostgreSQL would; a template with anything that `strftime` lacks has none.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from ....lazy import dataclass
+from .zones import ZONE
+
+_FORMATS = {
+    "YYYY": "%Y",
+    "YY": "%y",
+    "IYYY": "%G",
+    "MM": "%m",
+    "DD": "%d",
+    "DDD": "%j",
+    "HH24": "%H",
+    "HH12": "%I",
+    "HH": "%I",
+    "MI": "%M",
+    "SS": "%S",
+    "MS": "%g",
+    "US": "%f",
+    "AM": "%p",
+    "PM": "%p",
+    "ID": "%u",
+    "IW": "%V",
+    "OF": "%z",
+    "TZ": ZONE,
+    "MON": "%b",
+    "DY": "%a",
+    "FMMONTH": "%B",
+    "FMDAY": "%A",
+    "FMMM": "%-m",
+    "FMDD": "%-d",
+    "FMHH24": "%-H",
+    "FMHH12": "%-I",
+}
+_READ = _FORMATS | {"MONTH": "%B", "DAY": "%A"}
+"""`to_char` writes blanks behind these two."""
+_LACKING = ("SSSS", "IDDD", *_READ)
+_PIECES = re.compile(
+    r'"(?P<quoted>[^"\\]*)"'
+    rf"|(?P<item>{'|'.join(sorted(_LACKING, key=len, reverse=True))})(?!TH)"
+    r'|(?P<plain>[^A-Z0-9"\\])',
+    re.IGNORECASE | re.DOTALL,
+)
+_NAMES = frozenset({"%b", "%a", "%B", "%A"})
+_CASES: dict[str, Callable[[str], str]] = {"": str, "upper": str.upper, "lower": str.lower}
+
+AT_RUN_TIME = (
+    "CASE WHEN regexp_full_match(upper({0}), '(YYYY|MM|DD|HH24|MI|[^A-Z0-9\"\\\\%]|SS([^A-Z0-9\"\\\\%]|$))*')"
+    " THEN replace(replace(replace(replace(replace(replace(upper({0}), 'MM', '%m'), 'DD', '%d'), 'YYYY', '%Y'),"
+    " 'HH24', '%H'), 'SS', '%S'), 'MI', '%M')"
+    " ELSE '%(a parameter cannot be the template ' || {0} || ')' END"
+)
+"""The format for a template that is a parameter. DuckDB needs a constant, and refuses a format that it lacks."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Piece:
+    """A part of a template. written: an example of what `strftime` gives for it. wanted: what the template asks for."""
+
+    format: str
+    written: str
+    wanted: str
+
+
+def to_write(template: str) -> tuple[str, str] | None:
+    """(format, function) for `to_char`. The function, if there is one, makes its case of what `strftime` gives."""
+    pieces = _pieces(template, _FORMATS)
+    if pieces is None:
+        return None
+    for name, change in _CASES.items():
+        if all(change(piece.written) == piece.wanted for piece in pieces):
+            return "".join(piece.format for piece in pieces), name
+    return None
+
+
+def to_read(template: str) -> tuple[str, str] | None:
+    """The same for `to_date` and `to_timestamp`, with no function.
+
+    Without a year, or with one of two digits, PostgreSQL reads another one than DuckDB.
+    """
+    pieces = _pieces(template, _READ) or []
+    formats = [piece.format.replace("%-", "%") for piece in pieces]
+    if not {"%Y", "%G"} & set(formats) or {"%y", "%z", ZONE} & set(formats):
+        return None
+    return "".join(formats), ""
+
+
+def _pieces(template: str, formats: dict[str, str]) -> list[_Piece] | None:
+    pieces: list[_Piece] = []
+    position = 0
+    while position < len(template):
+        found = _PIECES.match(template, position)
+        if found is None:
+            return None
+        position = found.end()
+        item = found["item"]
+        if item is None:
+            text = found["plain"] or found["quoted"] or ""
+            pieces.append(_Piece(text.replace("%", "%%"), text, text))
+            continue
+        code = formats.get(item.upper())
+        if code is None:
+            return None
+        name = item[2:] if item.upper().startswith("FM") else item
+        if code in _NAMES:
+            pieces.append(_Piece(code, name.title(), name))
+        elif code in ("%p", ZONE):
+            pieces.append(_Piece(code, name.upper(), name))
+        else:
+            pieces.append(_Piece(code, "", ""))
+    return pieces

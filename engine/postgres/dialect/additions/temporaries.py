@@ -1,0 +1,62 @@
+"""The temporary tables of a session in `information_schema.tables` and `.columns`, where dbt looks for their columns.
+
+The relations of the catalog are the same for all sessions. So the statement itself asks DuckDB for these rows.
+Leaves to others: translating a text anew when the session has got its first temporary table.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+
+from ....parser.lexer import significant
+from ....parser.names import name_at
+from ....types import INTEGER_TYPES
+from ...pg_catalog.contents import DATABASE
+from ...pg_catalog.layout import INFORMATION, builtin_types
+from ...pg_catalog.types import pg_type
+from ..edits import Edit, edited, text_at
+from .forms import alias_behind
+
+_TYPES = (
+    *sorted(INTEGER_TYPES),
+    *("BOOLEAN", "FLOAT", "DOUBLE", "DECIMAL(9,2)", "BLOB", "UUID", "JSON", "DATE", "INTERVAL"),
+    *("TIME", "TIME WITH TIME ZONE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"),
+)
+"""Others are told as text."""
+_OF_TABLE = f"{DATABASE} AS table_catalog, 'pg_temp' AS table_schema, table_name"
+_TEMPORARY = "database_name = 'temp' AND NOT internal"
+
+
+def with_temporaries(text: str) -> str:
+    """A translated text in which these two relations have them, too."""
+    lexemes = significant(text)
+    edits: list[Edit] = []
+    for index in range(len(lexemes)):
+        name, behind = name_at(lexemes, index) or (("",), 0)
+        if ".".join(name[:-1]) == INFORMATION and name[-1] in _queries() and text_at(lexemes, behind) != ".":
+            start, end = lexemes[index].start, lexemes[behind - 1].end
+            alias = "" if alias_behind(lexemes, behind - 1) is not None else f' AS "{name[-1]}"'
+            edits.append(
+                Edit(start, end, f"(FROM {text[start:end]} UNION ALL BY NAME {_queries()[name[-1]]}){alias}")
+            )
+    return edited(text, edits) if edits else text
+
+
+@cache
+def _queries() -> dict[str, str]:
+    """For the rows of each relation."""
+    known = {one.oid: one for one in builtin_types()}
+    told = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
+    types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in told.items())
+    return {
+        "tables": f"SELECT {_OF_TABLE}, 'LOCAL TEMPORARY' AS table_type FROM duckdb_tables() WHERE {_TEMPORARY}",
+        "columns": f"""
+            SELECT {_OF_TABLE}, column_name, column_index AS ordinal_position, column_default,
+                CASE WHEN is_nullable THEN 'YES' ELSE 'NO' END AS is_nullable, numeric_precision, numeric_scale,
+                CASE WHEN data_type LIKE '%]' THEN 'ARRAY' ELSE coalesce(shown, 'text') END AS data_type,
+                'pg_catalog' AS udt_schema, coalesce(short, 'text') AS udt_name
+            FROM duckdb_columns() LEFT JOIN (VALUES {types}) AS told(kind, shown, short)
+                ON kind = split_part(data_type, '(', 1)
+            WHERE {_TEMPORARY}
+        """,
+    }

@@ -1,0 +1,32 @@
+"""Times with a blank before their offset, as PostgreSQL takes them and DuckDB does not.
+
+    '2026-01-02 03:04:05.678 +00:00'      '2026-01-02 03:04:05.678+00:00'
+
+Leaves to others: which texts stand for times (`untyped.py`), parameters (`duckraft.proxy.postgres.values`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ....parser.lexer import Lexeme
+from ..edits import Edit, folded_at, text_at
+
+ZONED = re.compile(r"('\d{4,}-\d\d-\d\d[ T]\d\d:\d\d(?::\d\d(?:\.\d+)?)?) +((?:Z|[+-]\d\d(?::?\d\d)?)')")
+_KINDS = frozenset({"timestamptz", "timestamp"})
+
+
+def literal(lexeme: Lexeme) -> Edit | None:
+    """The text for DuckDB in the place of one that stands for a time; None if it needs no other."""
+    found = ZONED.fullmatch(lexeme.text)
+    return None if found is None else Edit(lexeme.start, lexeme.end, found[1] + found[2])
+
+
+def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """What is to be changed where a text says that it is a time."""
+    for index, lexeme in enumerate(lexemes):
+        edit = literal(lexeme)
+        kind = index + 2 if text_at(lexemes, index + 1) == "::" else index - 1
+        if edit is not None and folded_at(lexemes, kind) in _KINDS:
+            yield edit

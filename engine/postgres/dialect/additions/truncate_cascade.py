@@ -1,0 +1,48 @@
+"""TRUNCATE … CASCADE, as a TRUNCATE that names all the tables which it empties: rights are then asked for each."""
+
+from __future__ import annotations
+
+from ....catalog.model import Table
+from ....commands.ddl.foreign_keys import keys_to
+from ....executor.context import Context
+from ....gateway.shards.definitions import children_of
+from ....parser.words import Words
+from ....types import quote_identifier
+from ..edits import Edit, edited
+from .tables import table_named
+
+
+def with_referring_tables(context: Context, sql: str) -> str:
+    """The text without CASCADE and ONLY, which says nothing where no table inherits. Raises errors.Error."""
+    words = Words(sql, "TRUNCATE [TABLE] name [, …] [RESTART IDENTITY] [CASCADE]")
+    if not words.take("TRUNCATE"):
+        return sql
+    words.take("TABLE")
+    edits: list[Edit] = []
+    named: list[Table | None] = []
+    while not named or words.take(","):
+        if words.take("ONLY"):
+            edits.append(
+                Edit(words.lexemes[words.index - 1].start, words.lexemes[words.index - 1].end, "    ")
+            )
+        named.append(table_named(context, words.qualified_name()))
+    end, last = words.lexemes[words.index - 1].end, words.lexemes[-1]
+    if last.upper == "CASCADE" and not words.at_end:
+        more = _referring(context, [table for table in named if table is not None])
+        listed = "".join(f", {quote_identifier(one.schema)}.{quote_identifier(one.name)}" for one in more)
+        edits += [Edit(end, end, listed), Edit(last.start, last.end, "")]
+    return edited(sql, edits) if edits else sql
+
+
+def _referring(context: Context, tables: list[Table]) -> list[Table]:
+    """The other tables that refer to these, or to one that does."""
+    catalog, found, seen = context.gateway.catalog, list(tables), {table.key for table in tables}
+    with context.gateway.asking(about_rows=False) as connection:
+        for table in found:  # It grows meanwhile.
+            of_duckdb = children_of(connection, table) if table.placements else []
+            children = [catalog.table(table.schema, name) for name in of_duckdb]
+            for child in (*children, *(child for child, _ in keys_to(catalog, table))):
+                if child is not None and child.key not in seen:
+                    seen.add(child.key)
+                    found.append(child)
+    return found[len(tables) :]

@@ -1,0 +1,30 @@
+"""PREPARE with the types of its parameters, which DuckDB's has not.
+
+PREPARE add (int, bytea) AS INSERT INTO t VALUES ($1, $2)
+PREPARE add AS INSERT INTO t VALUES (CAST($1 AS int), CAST($2 AS bytea))
+"""
+
+from __future__ import annotations
+
+from ....parser.lexer import Kind, matching_parenthesis, significant
+from ..edits import Edit, commas, edited, text_at
+
+
+def with_casts(sql: str) -> str:
+    """The statement without a list of types; the same object if it has none."""
+    lexemes = significant(sql)
+    closing = matching_parenthesis(lexemes, 2) if text_at(lexemes, 2) == "(" else None
+    if closing is None or text_at(lexemes, closing + 1).upper() != "AS":
+        return sql
+    ends = [*commas(lexemes, 2, closing), lexemes[closing]]
+    starts = [lexemes[2].end, *(comma.end for comma in ends[:-1])]
+    types = {
+        f"${number}": sql[start : end.start].strip()
+        for number, (start, end) in enumerate(zip(starts, ends, strict=True), 1)
+    }
+    edits = [
+        Edit(lexeme.start, lexeme.end, f"CAST({lexeme.text} AS {types[lexeme.text]})")
+        for lexeme in lexemes[closing:]
+        if lexeme.kind is Kind.PARAMETER and types.get(lexeme.text, "unknown").lower() != "unknown"
+    ]
+    return edited(sql, [Edit(lexemes[2].start, lexemes[closing].end, ""), *edits])

@@ -1,0 +1,254 @@
+r"""Texts without a cast, which PostgreSQL reads as what the place where they stand asks for.
+
+    INSERT INTO photos VALUES (1, '\x4142')      bytes, where that column has bytes
+    UPDATE posts SET tags = '{a,b}'              a list, where that column has lists
+    … WHERE at < '2026-01-02 03:04:05 +00:00'    a time, where that column has times
+
+DuckDB reads such a text by its own rules: as other bytes, or as no list or time at all. What a place asks for
+is told by its binder, to which the texts are shown as parameters, or by the column into which an INSERT puts them. It
+is asked only where a text looks like one of these, so other statements pay for a look at their letters.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from weakref import WeakKeyDictionary
+
+from ....catalog.model import Table
+from ....commands.describe import parameter_count, types_of_places
+from ....errors import NotSupportedError, ProgrammingError
+from ....executor.context import Context
+from ....gateway.columns import insertable_columns
+from ....gateway.gateway import Gateway
+from ....parser.insert import parse_insert
+from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ....parser.names import name_at
+from ...pg_catalog.contents import HOME
+from ..column_names import select_items
+from ..edits import Edit, commas, edited, folded_at, text_at
+from . import bytea, time_offsets
+from .arrays import arrays, as_list, items_of
+
+_BEGINS = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE", "MERGE", "EXECUTE"})
+
+_wide: WeakKeyDictionary[Gateway, tuple[int, frozenset[str]]] = WeakKeyDictionary()
+"""For each gateway the version of its catalog that was looked at last, and the names of what may have such columns."""
+
+
+def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> str:
+    """The text in which such texts are as DuckDB writes what they mean; the same object if there are none.
+
+    rewritten: makes of a client's text what DuckDB understands. Raises errors.DataError for one that means nothing.
+    """
+    if not _may_matter(context, sql) and time_offsets.ZONED.search(sql) is None:
+        return sql
+    lexemes = significant(sql)
+    first = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper in _BEGINS), None)
+    if first is None:
+        return edited(sql, _of_default(context, lexemes)) if lexemes[0].upper == "ALTER" else sql
+    times = list(time_offsets.casts(lexemes))
+    cast = {edit.start for edit in (*bytea.casts(lexemes), *arrays(lexemes), *times)}
+    found = {
+        index: lexeme
+        for index, lexeme in enumerate(lexemes)
+        if index > first and lexeme.start not in cast and _is_open(lexemes, index)
+    }
+    if not found:
+        return edited(sql, times) if times else sql
+    if lexemes[first].upper == "EXECUTE":
+        kinds = _of_arguments(context, lexemes, first)
+    else:
+        kinds = _of_insert(context, sql, lexemes, first)
+        others = {index: lexeme for index, lexeme in found.items() if index not in kinds}
+        if others:
+            kinds |= _of_places(context, sql, lexemes[first].start, others, rewritten)
+    edits = [_meant(kinds.get(index), lexeme) for index, lexeme in found.items()]
+    joined = [
+        Edit(lexeme.end, lexeme.end, "::BLOB", closes=True)  # Without it, DuckDB makes a text of both sides.
+        for index, lexeme in found.items()
+        if kinds.get(index) == "BLOB" and "||" in (text_at(lexemes, index - 1), text_at(lexemes, index + 1))
+    ]
+    return edited(sql, [*times, *(edit for edit in edits if edit is not None), *joined])
+
+
+def types_of_texts(context: Context, sql: str) -> dict[int, str]:
+    """The types of the parameters that are bytes or lists to the places where they stand, whatever a client says."""
+    if not _may_matter(context, sql):
+        return {}
+    return {
+        number: kind
+        for number, kind in types_of_places(context, sql).items()
+        if kind == "JSON" or _is_wide(kind)
+    }
+
+
+def _may_matter(context: Context, sql: str) -> bool:
+    """Whether a text names anything in which there may be such columns."""
+    folded = sql.lower()
+    if context.temporaries or (context.prepared and "execute" in folded):
+        return True
+    return any(name in folded for name in _names(context.gateway))
+
+
+def _names(gateway: Gateway) -> frozenset[str]:
+    """The names of tables with columns of bytes or lists, and of all views, folded."""
+    catalog = gateway.catalog
+    version, names = _wide.get(gateway, (-1, frozenset()))
+    if version != catalog.version:
+        names = frozenset(
+            [
+                one.name.lower()
+                for one in catalog.listed_tables()
+                if any(_is_wide(column.type) for column in one.columns)
+            ]
+            + [one.name.lower() for one in catalog.definitions if one.kind == "VIEW"]
+        )
+        _wide[gateway] = catalog.version, names
+    return names
+
+
+def _is_wide(kind: str) -> bool:
+    return kind == "BLOB" or kind.endswith("]") or _is_document(kind)
+
+
+def _is_document(kind: str) -> bool:
+    """Whether clients know a type as JSON, which DuckDB reads only from what it knows to be that."""
+    return kind.startswith(("STRUCT(", "MAP("))
+
+
+def _is_open(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a text looks like bytes or an array, and nothing beside it says what it is."""
+    lexeme = lexemes[index]
+    if lexeme.kind is not Kind.STRING or text_at(lexemes, index + 1) == "::":
+        return False
+    before = lexemes[index - 1]
+    if before.kind is Kind.WORD and before.upper in (
+        "BYTEA",
+        "BLOB",
+        "JSON",
+        "JSONB",
+        "LIKE",
+        "ILIKE",
+        "ESCAPE",
+    ):
+        return False
+    text = lexeme.text
+    return (
+        "\\" in text
+        or text[:2] == "'{"
+        or items_of(lexeme) is not None
+        or time_offsets.literal(lexeme) is not None
+    )
+
+
+def _is_json(text: str | None) -> bool:
+    try:
+        return isinstance(json.loads(text or ""), dict)
+    except ValueError:
+        return False
+
+
+def _of_places(
+    context: Context, sql: str, start: int, found: dict[int, Lexeme], rewritten: Callable[[str], str]
+) -> dict[int, str]:
+    """The types that the places of these texts ask for, by their indices."""
+    number = parameter_count(sql)
+    edits, numbers = [], {}
+    for index, lexeme in found.items():
+        number += 1
+        numbers[number] = index
+        edits.append(Edit(lexeme.start, lexeme.end, f"${number}"))
+    try:
+        asked = types_of_places(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
+    except (NotSupportedError, ProgrammingError):
+        return {}  # Running it tells what is wrong, with the texts in their places.
+    return {numbers[number]: kind for number, kind in asked.items() if number in numbers}
+
+
+def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) -> dict[int, str]:
+    """The types of the columns into which the items of an INSERT go that are one lexeme, by their indices."""
+    insert = parse_insert(sql[lexemes[first].start :]) if lexemes[first].upper == "INSERT" else None
+    if insert is None:
+        return {}
+    table = _table(context, insert.name)
+    if table is None:
+        return {}
+    types = {column.name.lower(): column.type for column in table.columns}
+    into = insert.columns or [one.column.name for one in insertable_columns(context.gateway, table)]
+    kinds = [types.get(name.lower(), "") for name in into]
+    word = "VALUES" if insert.is_values else "SELECT"
+    begin = next((at for at in range(first, len(lexemes)) if lexemes[at].upper == word), len(lexemes))
+    if insert.is_values:
+        return dict(_of_rows(lexemes, begin + 1, kinds))
+    tail_at = lexemes[first].start + insert.body_start + len(insert.body)
+    items = select_items([lexeme for lexeme in lexemes if lexeme.start < tail_at], begin + 1)
+    return {
+        start: kind
+        for kind, (start, end) in zip(kinds, items, strict=False)
+        if end == start + 1 or text_at(lexemes, start + 1).upper() == "AS"
+    }
+
+
+def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """What stands for the text in ALTER TABLE … ALTER … SET DEFAULT."""
+    words = [lexeme.upper for lexeme in lexemes]
+    at = next((at for at in range(len(words) - 2) if words[at : at + 2] == ["SET", "DEFAULT"]), None)
+    start = next((at for at in range(2, len(words)) if words[at] not in ("IF", "EXISTS", "ONLY")), None)
+    found = name_at(lexemes, start) if start is not None else None
+    if at is None or found is None or not _is_open(lexemes, at + 2):
+        return
+    table = _table(context, found[0])
+    for column in table.columns if table is not None else ():
+        if column.name.lower() == lexemes[at - 1].identifier.lower():
+            edit = _meant(column.type, lexemes[at + 2])
+            if edit is not None:
+                yield edit
+
+
+def _table(context: Context, name: tuple[str, ...]) -> Table | None:
+    *above, last = name
+    is_home = bool(above) and above[-1].lower() == HOME and not context.gateway.has_schema(HOME)
+    return context.gateway.find_listed(("main", last) if is_home else name)
+
+
+def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:
+    """For each item that is one lexeme, of the rows of a VALUES list, its index and the type of its column."""
+    depth, column = 0, 0
+    ends = ("(", ",", ")")
+    for index in range(start, len(lexemes) - 1):
+        text = lexemes[index].text
+        if text == "(":
+            depth += 1
+            column = column if depth > 1 else 0
+        elif text == ")":
+            depth -= 1
+        elif not depth and text != ",":
+            return
+        elif depth == 1 and text == ",":
+            column += 1
+        elif depth == 1 and lexemes[index - 1].text in ends and lexemes[index + 1].text in ends[1:]:
+            yield index, kinds[column] if column < len(kinds) else ""
+
+
+def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[int, str]:
+    """The types that a prepared statement takes, by the indices of the arguments of its EXECUTE."""
+    prepared = context.prepared.get(folded_at(lexemes, first + 1))
+    closing = matching_parenthesis(lexemes, first + 2) if text_at(lexemes, first + 2) == "(" else None
+    if prepared is None or closing is None:
+        return {}
+    asked = types_of_places(context, prepared.sql)
+    starts = [first + 3, *(lexemes.index(comma) + 1 for comma in commas(lexemes, first + 2, closing))]
+    return {index: asked.get(number, "") for number, index in enumerate(starts, start=1)}
+
+
+def _meant(kind: str | None, lexeme: Lexeme) -> Edit | None:
+    """What stands for a text in DuckDB's SQL where a type is asked for."""
+    if kind in ("BLOB", "BLOB[]"):
+        return bytea.literal(lexeme)
+    if kind is not None and kind.startswith("TIMESTAMP"):
+        return time_offsets.literal(lexeme)
+    if kind is not None and (kind == "JSON" or _is_document(kind)):
+        return Edit(lexeme.end, lexeme.end, "::JSON", closes=True) if _is_json(lexeme.string) else None
+    listed = as_list(lexeme) if kind is not None and kind.endswith("[]") else None
+    return None if listed is None else Edit(lexeme.start, lexeme.end, listed)

@@ -1,0 +1,77 @@
+"""Names that PostgreSQL's grammar allows and DuckDB's does not, such as `at` in `pg_attribute at`.
+
+DuckDB has a meaning of its own for these words. What follows tells a name from it: no name is followed by what its
+construct wants, and no construct by what ends a name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....parser.lexer import Lexeme
+from ....types import quote_identifier
+from ..edits import Edit, text_at
+
+WORDS = frozenset(
+    {
+        "ANTI",
+        "ASOF",
+        "AT",
+        "BY",
+        "DESCRIBE",
+        "GLOB",
+        "LAMBDA",
+        "PIVOT",
+        "PIVOT_LONGER",
+        "PIVOT_WIDER",
+        "POSITIONAL",
+        "QUALIFY",
+        "SEMI",
+        "SHOW",
+        "SUMMARIZE",
+        "UNPACK",
+        "UNPIVOT",
+    }
+)
+"""No names to DuckDB, unless they are quoted."""
+
+_BEFORE_JOIN = frozenset({"ANTI", "ASOF", "POSITIONAL", "SEMI"})
+_BEFORE_BY = frozenset({"GROUP", "INCREMENT", "ORDER", "OWNED", "PARTITION", "SHARD", "SORTED"})
+_JOINS = frozenset({"JOIN", "LEFT", "RIGHT", "FULL", "INNER"})
+_SYMBOLS = frozenset(
+    {"", ".", ",", ")", "]", ";", "=", "<", ">", "<=", ">=", "<>", "!=", "||", "::", "/", "%"}
+)
+_CLAUSES = frozenset(
+    {"FROM", "SET", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR"}
+)
+_SETS = frozenset({"UNION", "EXCEPT", "INTERSECT"})
+_OPERATORS = frozenset(
+    {"AND", "OR", "AS", "ASC", "DESC", "NULLS", "BETWEEN", "IN", "IS", "LIKE", "ILIKE", "ON", "USING"}
+)
+_BEHIND_NAMES = _SYMBOLS | _CLAUSES | _SETS | _OPERATORS | _JOINS | _BEFORE_JOIN | {"CROSS", "NATURAL"}
+
+
+def names_among_words(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """The quotes that these names need."""
+    words = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
+    qualifiers = {lexemes[index].upper for index in words if text_at(lexemes, index + 1) == "."}
+    for index in words:
+        lexeme = lexemes[index]
+        before, follows = text_at(lexemes, index - 1).upper(), text_at(lexemes, index + 1).upper()
+        if (
+            follows not in _BEHIND_NAMES
+            or before in (".", ";")
+            or (lexeme.upper == "BY" and before in _BEFORE_BY)
+        ):
+            continue
+        if follows in _JOINS and (
+            text_at(lexemes, index + 2) == "("
+            or (lexeme.upper in _BEFORE_JOIN and lexeme.upper not in qualifiers)
+        ):
+            continue  # A function such as left(), or a join of DuckDB's.
+        yield Edit(lexeme.start, lexeme.end, as_name(lexeme))
+
+
+def as_name(lexeme: Lexeme) -> str:
+    """How a name is to be written for DuckDB."""
+    return quote_identifier(lexeme.text.lower()) if lexeme.upper in WORDS else lexeme.text

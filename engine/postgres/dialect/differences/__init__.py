@@ -1,0 +1,108 @@
+"""Translation of syntax that both PostgreSQL and DuckDB accept with different meanings.
+
+The output is plain SQL with DuckDB's own functions, and does not depend on connection settings. SQL that is an error in
+PostgreSQL and is not recognized here passes through unchanged, for DuckDB to accept or reject.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ....parser.classify import StatementKind, classify
+from ....parser.lexer import matching_parenthesis
+from ....parser.reader import Reader
+from ..additions.words import WORDS
+from ..edits import Edit, text_at
+from .calls import CALLS
+from .casts import cast
+from .names import names, quoted, star
+from .operators import descending, divide, limit, quantified, series
+from .patterns import like, similar
+from .statement import Rule, Statement
+
+
+def _included(statement: Statement, index: int) -> Iterator[Edit]:
+    """Removes INCLUDE from a primary key or unique constraint. It only adds columns to PostgreSQL's index."""
+    lexemes = statement.lexemes
+    if text_at(lexemes, index - 1) != ")" or text_at(lexemes, index + 1) != "(":
+        return
+    opening = max(at for at in range(index) if lexemes[at].text == "(" or at == 0)
+    end = matching_parenthesis(lexemes, index + 1)
+    if end is not None and text_at(lexemes, opening - 1).upper() in ("KEY", "UNIQUE"):
+        start, stop = lexemes[index].start, lexemes[end].end
+        yield Edit(start, stop, " " * (stop - start))
+
+
+_RULES: dict[str, Rule] = {
+    **CALLS,
+    "*": star,
+    "/": divide,
+    "/-": divide,
+    "/+": divide,
+    "::": cast,
+    "ALL": quantified,
+    "ANY": quantified,
+    "AS": cast,
+    "DESC": descending,
+    "GENERATE_SERIES": series,
+    "ILIKE": like,
+    "INCLUDE": _included,
+    "LIKE": like,
+    "LIMIT": limit,
+    "OFFSET": limit,
+    "SIMILAR": similar,
+    "~~": like,
+    "~~*": like,
+    "!~~": like,
+    "!~~*": like,
+}
+_NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
+_CONCERNED = re.compile(
+    rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
+    re.IGNORECASE,
+)
+"""A text in which this finds nothing means the same in both."""
+_OTHERS = frozenset(
+    {
+        StatementKind.SETTING,
+        StatementKind.TRANSACTION,
+        StatementKind.ACCESS,
+        StatementKind.LOCK,
+        StatementKind.ATTACHMENT,
+        StatementKind.FILES,
+        StatementKind.SHOW_CATALOG,
+    }
+)
+"""Statements without expressions."""
+
+
+def may_differ(sql: str) -> bool:
+    """Whether it is worth a closer look. It takes a microsecond or two."""
+    return _CONCERNED.search(sql) is not None
+
+
+def edits(sql: str) -> Iterator[Edit]:
+    """What changes. Raises errors.Error for what is an error in PostgreSQL and not in DuckDB."""
+    kind = classify(sql).kind
+    if kind in _OTHERS:
+        return
+    statement = Statement(sql, kind, _RULES)
+    if kind is not StatementKind.ADMIN:  # First: a name stands behind whatever else closes there.
+        yield from names(statement)
+        yield from quoted(statement)
+    yield from statement.edits()
+
+
+def table_edits(sql: str) -> Iterator[Edit]:
+    """Those changes of a CREATE TABLE or ALTER TABLE without which DuckDB refuses it, so that either dialect has them.
+
+    pg_dump writes `CHECK (state IN (…))` as `= ANY (ARRAY[…])`, and a column such as `at` without quotes.
+    """
+    statement = Statement(
+        sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified, "INCLUDE": _included}
+    )
+    has_query = statement.kind is StatementKind.CREATE_TABLE and Reader(sql).find(0, "AS") is not None
+    if statement.kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and not has_query:
+        yield from quoted(statement)
+        yield from statement.edits()

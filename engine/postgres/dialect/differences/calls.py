@@ -1,0 +1,300 @@
+"""Functions that have the same name in both dialects and give something else, and common ones that DuckDB lacks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+
+from ....errors import DataError, NotSupportedError
+from ....parser.lexer import Kind
+from ....types import quote_string
+from ..edits import Edit, text_at
+from ..operands import arguments, closing
+from .patterns import groups_of, part, text_of
+from .statement import Rule, Statement
+
+_PLACE = re.compile(r"%(?:(\d+)\$)?(-?\d*)([sIL%])")
+_PLAIN_NAME = "^[a-z_][a-z0-9_$]*$"
+_NUMERIC_PARTS = {
+    "second": ("microseconds", 1_000_000, 6),
+    "seconds": ("microseconds", 1_000_000, 6),
+    "millisecond": ("microseconds", 1_000, 3),
+    "milliseconds": ("microseconds", 1_000, 3),
+}
+"""Parts of a time that have a fraction: (DuckDB's part, how many of it are one, digits behind the point)."""
+
+Replacement = Callable[[Statement, int, list[tuple[int, int]]], str | None]
+"""Takes a statement, the index of a function's name and the spans of its arguments; None to leave the call alone."""
+
+
+def _whole(replacement: Replacement) -> Rule:
+    """The rule that puts another expression in the place of a call."""
+
+    def rule(statement: Statement, index: int) -> Iterable[Edit]:
+        lexemes = statement.lexemes
+        if text_at(lexemes, index + 1) != "(" or text_at(lexemes, index - 1) == ".":
+            return ()
+        made = replacement(statement, index, arguments(lexemes, index + 1))
+        if made is None:
+            return ()
+        return (Edit(lexemes[index].start, lexemes[closing(lexemes, index + 1)].end, made),)
+
+    return rule
+
+
+def _named(name: str) -> Rule:
+    """The rule for a function that only has another name."""
+
+    def rule(statement: Statement, index: int) -> Iterator[Edit]:
+        lexeme = statement.lexemes[index]
+        if text_at(statement.lexemes, index + 1) == "(" and text_at(statement.lexemes, index - 1) != ".":
+            yield Edit(lexeme.start, lexeme.end, name)
+
+    return rule
+
+
+def _from_template(template: str, count: int) -> Rule:
+    """The rule for a function of `count` arguments, which stand in the template as `{0}`, `{1}`."""
+
+    def replacement(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
+        if len(spans) != count:
+            return None
+        return template.format(*(statement.written(*span) for span in spans))
+
+    return _whole(replacement)
+
+
+# Parts of texts.
+
+
+def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
+    """`substring` in all its forms: characters by their numbers from 1 on, or what a pattern finds."""
+    lexemes = statement.lexemes
+    parts: dict[str, tuple[int, int]] = {}
+    if len(spans) == 1:
+        parts = _by_words(statement, *spans[0])
+    elif len(spans) in (2, 3):
+        parts = dict(zip(("", "FROM", "FOR"), spans, strict=False))
+    text, start, count = parts.get(""), parts.get("FROM"), parts.get("FOR")
+    if text is None or ("SIMILAR" not in parts and start is None):
+        return None
+    written = statement.written(*text)
+    if "SIMILAR" in parts or (start is not None and text_of(lexemes[start[0]]) is not None):
+        first, escaping = parts.get("SIMILAR", start), parts.get("ESCAPE", count)
+        return _found(statement, written, first or (0, 0), escaping)
+    return None if start is None else _counted(statement, written, start, count)
+
+
+def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
+    """The spans behind FROM, FOR, SIMILAR and ESCAPE; what stands before them under an empty word."""
+    found: dict[str, tuple[int, int]] = {}
+    word, begin, depth = "", first, 0
+    for index in range(first, last):
+        lexeme = statement.lexemes[index]
+        depth += (lexeme.text == "(") - (lexeme.text == ")")
+        if depth == 0 and lexeme.upper in ("FROM", "FOR", "SIMILAR", "ESCAPE"):
+            found[word] = (begin, index)
+            word, begin = lexeme.upper, index + 1
+    found[word] = (begin, last)
+    return found
+
+
+def _found(statement: Statement, text: str, pattern: tuple[int, int], escape: tuple[int, int] | None) -> str:
+    lexeme = statement.lexemes[pattern[0]]
+    written = text_of(lexeme)
+    escaping = "" if escape is None else text_of(statement.lexemes[escape[0]])
+    if written is None or escaping is None or pattern[1] - pattern[0] != 1:
+        raise NotSupportedError(
+            "the pattern of substring must be a string literal",
+            position=lexeme.start + 1,
+            hint="Use regexp_extract for a non-constant pattern.",
+        )
+    regex = written if escape is None else part(written, escaping, lexeme)
+    return f"regexp_extract_all({text}, {quote_string(regex)}, {min(groups_of(regex), 1)})[1]"
+
+
+def _counted(
+    statement: Statement, text: str, start: tuple[int, int], count: tuple[int, int] | None
+) -> str | None:
+    """PostgreSQL counts from 1 and goes on to the left of that; DuckDB counts negative numbers from the end."""
+    begin, length = _number(statement, *start), None if count is None else _number(statement, *count)
+    if length is not None and length < 0:
+        place = statement.lexemes[count[0] if count is not None else 0].start + 1
+        raise DataError("negative substring length not allowed", sqlstate="22011", position=place)
+    if begin is not None and begin > 0 and (count is None or length is not None):
+        return None
+    first = f"CAST({statement.written(*start)} AS BIGINT)"
+    from_one = str(max(begin, 1)) if begin is not None else f"CASE WHEN {first} < 1 THEN 1 ELSE {first} END"
+    if count is None:
+        return f"substring({text}, {from_one})"
+    if begin is not None and length is not None:
+        return f"substring({text}, {from_one}, {max(length + min(begin - 1, 0), 0)})"
+    many = f"CAST({statement.written(*count)} AS BIGINT)"
+    cut = (
+        f"CASE WHEN {many} < 0 THEN error('negative substring length not allowed')"
+        f" WHEN {first} < 1 THEN greatest({first} + {many} - 1, 0) ELSE {many} END"
+    )
+    return f"substring({text}, {from_one}, {cut})"
+
+
+def _number(statement: Statement, first: int, last: int) -> int | None:
+    """The whole number that stands there, if nothing else does."""
+    text = "".join(lexeme.text for lexeme in statement.lexemes[first:last])
+    return int(text) if re.fullmatch(r"-?\d{1,9}", text) else None
+
+
+def _format(statement: Statement, index: int, spans: list[tuple[int, int]]) -> str | None:
+    """`format('%s is %I', …)`. DuckDB's has another language, so a text from elsewhere is refused."""
+    lexemes = statement.lexemes
+    pattern = text_of(lexemes[spans[0][0]]) if spans and spans[0][1] - spans[0][0] == 1 else None
+    if pattern is None:
+        raise NotSupportedError(
+            "the first argument of format must be a string literal",
+            position=lexemes[index].start + 1,
+            hint="Build the string with || or concat.",
+        )
+    pieces, place, number = [], 0, 0
+    for found in _PLACE.finditer(pattern):
+        if "%" in pattern[place : found.start()]:
+            break
+        pieces += [quote_string(pattern[place : found.start()])] if found.start() > place else []
+        place = found.end()
+        if found[3] == "%":
+            pieces.append("'%'")
+            continue
+        number = int(found[1]) if found[1] else number + 1
+        if not 0 < number < len(spans):
+            raise DataError(
+                "too few arguments for format()", sqlstate="22023", position=lexemes[index].start + 1
+            )
+        pieces.append(_formatted(statement.written(*spans[number]), found[3], found[2]))
+    rest = pattern[place:]
+    if "%" in rest:
+        raise DataError(
+            f'unrecognized format() type specifier "{rest[rest.index("%") + 1 : rest.index("%") + 2]}"',
+            sqlstate="22023",
+            position=lexemes[spans[0][0]].start + 1,
+        )
+    pieces += [quote_string(rest)] if rest or not pieces else []
+    return f"concat({', '.join(pieces)})"
+
+
+def _formatted(value: str, kind: str, width: str) -> str:
+    text = f"CAST({value} AS VARCHAR)"
+    if kind == "I":
+        text = _identifier(text)
+    elif kind == "L":
+        text = f"coalesce('''' || replace({text}, '''', '''''') || '''', 'NULL')"
+    if not width or width == "-":
+        return text
+    filled, side = f"coalesce({text}, '')", "rpad" if width.startswith("-") else "lpad"
+    wide = f"CAST(greatest(length({filled}), {width.removeprefix('-')}) AS INTEGER)"
+    return f"{side}({filled}, {wide}, ' ')"
+
+
+def _identifier(text: str) -> str:
+    quoted = f"""'"' || replace({text}, '"', '""') || '"'"""
+    reserved = "SELECT keyword_name FROM system.main.duckdb_keywords() WHERE keyword_category = 'reserved'"
+    plain = f"regexp_full_match({text}, '{_PLAIN_NAME}') AND {text} NOT IN ({reserved})"
+    null = f"{text} IS NULL THEN error('null values cannot be formatted as an SQL identifier')"
+    return f"CASE WHEN {null} WHEN {plain} THEN {text} ELSE {quoted} END"
+
+
+def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]) -> str | None:
+    """The groups of the first match as an array, or all of it where there are none."""
+    if len(spans) != 2:
+        return None
+    pattern = text_of(statement.lexemes[spans[1][0]]) if spans[1][1] - spans[1][0] == 1 else None
+    if pattern is None:
+        raise NotSupportedError(
+            "the pattern of regexp_match must be a string literal",
+            position=statement.lexemes[index].start + 1,
+            hint="Use regexp_extract for a non-constant pattern.",
+        )
+    value, regex = statement.written(*spans[0]), quote_string(pattern)
+    groups = range(1, groups_of(pattern) + 1) or [0]
+    parts = ", ".join(f"regexp_extract({value}, {regex}, {group})" for group in groups)
+    return f"CASE WHEN regexp_matches({value}, {regex}) THEN [{parts}] END"
+
+
+# Numbers and times.
+
+
+def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
+    """`extract(part FROM time)` is a NUMERIC, with its fraction."""
+    parts = _by_words(statement, *spans[0]) if len(spans) == 1 else {}
+    if "FROM" not in parts:
+        return None
+    field, value = statement.written(*parts[""]), statement.written(*parts["FROM"])
+    name = field.strip("'\"").lower()
+    if name in _NUMERIC_PARTS:
+        other, many, digits = _NUMERIC_PARTS[name]
+        return f"CAST(extract({other} FROM {value}) / {many} AS DECIMAL(18, {digits}))"
+    if name == "epoch":
+        return f"CAST(extract(epoch FROM {value}) AS DECIMAL(20, 6))"
+    return f"CAST(extract({field} FROM {value}) AS DECIMAL(18, 0))"
+
+
+def _date_part(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
+    """`date_part('part', time)` is a DOUBLE PRECISION, with its fraction."""
+    if len(spans) != 2:
+        return None
+    field, value = (statement.written(*span) for span in spans)
+    name = field.strip("'").lower()
+    if name in _NUMERIC_PARTS:
+        other, many, _digits = _NUMERIC_PARTS[name]
+        return f"(date_part('{other}', {value}) / {many})"
+    return f"CAST(date_part({field}, {value}) AS DOUBLE)"
+
+
+def _round(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
+    """A column of floating point, or what is cast to one, rounds a half to the even number; numerics do not.
+
+    Other expressions stay: an average is a NUMERIC in PostgreSQL, and floating point here.
+    """
+    if len(spans) != 1:
+        return None
+    first, last = spans[0]
+    lexemes = statement.lexemes
+    value = statement.written(first, last)
+    names = [lexeme for lexeme in lexemes[first:last] if lexeme.text != "."]
+    if (
+        last > first
+        and all(one.kind in (Kind.WORD, Kind.QUOTED) for one in names)
+        and len(names) * 2 - 1 == last - first
+    ):
+        is_half = f"abs({value} - trunc({value})) = 0.5 AND trunc({value}) % 2 = 0"
+        half = f"typeof({value}) IN ('DOUBLE', 'FLOAT') AND {is_half}"
+        return f"(round({value}) - CASE WHEN {half} THEN CAST(sign({value}) AS TINYINT) ELSE 0 END)"
+    kind = statement.sql[lexemes[last - 1].start : lexemes[last - 1].end].lower()
+    if text_at(lexemes, last - 2) == "::" and kind in ("float8", "float4", "float", "real", "double"):
+        return f"round_even({value}, 0)"
+    if [lexeme.upper for lexeme in lexemes[last - 2 : last]] == ["DOUBLE", "PRECISION"]:
+        return f"round_even({value}, 0)"
+    return None
+
+
+_INITCAP = (
+    "array_to_string(list_transform(regexp_extract_all(lower({0}), '[\\pL\\pN]+|[^\\pL\\pN]+'),"
+    " lambda word: upper(word[1]) || word[2:]), '')"
+)
+CALLS: dict[str, Rule] = {
+    "ARRAY_LENGTH": _from_template("nullif(array_length({0}, {1}), 0)", 2),
+    "CARDINALITY": _from_template("CAST(cardinality({0}) AS INTEGER)", 1),
+    "DATE_PART": _whole(_date_part),
+    "DIV": _from_template("trunc({0} // {1})", 2),
+    "EVERY": _named("bool_and"),
+    "EXTRACT": _whole(_extract),
+    "FORMAT": _whole(_format),
+    "INITCAP": _from_template(_INITCAP, 1),
+    "JSON_ARRAY_LENGTH": _from_template("CAST(json_array_length({0}) AS INTEGER)", 1),
+    "LPAD": _from_template("lpad({0}, {1}, ' ')", 2),
+    "ROUND": _whole(_round),
+    "RPAD": _from_template("rpad({0}, {1}, ' ')", 2),
+    "REGEXP_MATCH": _whole(_regexp_match),
+    "SHA256": _from_template("unhex(sha256({0}))", 1),
+    "SUBSTR": _whole(_substring),
+    "SUBSTRING": _whole(_substring),
+    "TO_HEX": _from_template("lower(to_hex({0}))", 1),
+}
+"""By the name of the function."""

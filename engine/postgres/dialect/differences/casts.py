@@ -1,0 +1,163 @@
+"""Casts that DuckDB takes and PostgreSQL refuses, or that give another text.
+
+A text is no integer if it has a point; `varchar(2)` cuts.
+What type a column has is not known here: DuckDB folds `typeof(column) = …` away when it plans the statement.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ....errors import DataError
+from ....parser.lexer import Lexeme
+from ....types import quote_string
+from ..additions.missing_types import is_cast, operand_start
+from ..edits import Edit, text_at
+from ..operands import behind_type, closing, is_column
+from .patterns import text_of
+from .statement import Statement
+
+_INTEGERS = {
+    "int": "integer",
+    "int2": "smallint",
+    "int4": "integer",
+    "int8": "bigint",
+    "integer": "integer",
+    "smallint": "smallint",
+    "bigint": "bigint",
+}
+_TEXTS = frozenset({"text", "varchar", "char", "character", "bpchar"})
+_BOOLEANS = frozenset({"bool", "boolean"})
+_INTEGER = re.compile(r"\s*[+-]?[0-9]+\s*")
+_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
+_TRUE = frozenset({"t", "tr", "tru", "true", "y", "ye", "yes", "on", "1"})
+_FALSE = frozenset({"f", "fa", "fal", "fals", "false", "n", "no", "off", "of", "0"})
+_TIMES = frozenset({"date", "timestamp", "timestamptz"})
+_MOMENTS = {
+    "now": "now()",
+    "today": "current_date",
+    "tomorrow": "(current_date + 1)",
+    "yesterday": "(current_date - 1)",
+}
+_GIVE_TEXT = frozenset(
+    {
+        "btrim",
+        "concat",
+        "format",
+        "left",
+        "lower",
+        "ltrim",
+        "regexp_replace",
+        "replace",
+        "right",
+        "rtrim",
+        "split_part",
+        "string_agg",
+        "substr",
+        "substring",
+        "to_char",
+        "trim",
+        "upper",
+    }
+)
+"""Functions whose values are texts, whatever they are given."""
+_NO_DIGITS = ".eE_xXbBoO"
+"""What DuckDB reads in an integer, and PostgreSQL does not."""
+
+
+def cast(statement: Statement, index: int) -> Iterator[Edit]:
+    """A cast with `::` or with the AS of a CAST at `index`."""
+    lexemes = statement.lexemes
+    is_operator = lexemes[index].text == "::"
+    if index + 1 >= len(lexemes) or not (is_operator or is_cast(lexemes, index)):
+        return
+    first = operand_start(lexemes, index) if is_operator else _behind_opening(lexemes, index)
+    end = behind_type(lexemes, index + 1)
+    name, length = lexemes[index + 1].text.lower(), None
+    is_trial = not is_operator and lexemes[first - 2].upper == "TRY_CAST"
+    if text_at(lexemes, end - 1) == "]" or first >= index or is_trial:
+        return
+    if text_at(lexemes, end - 1) == ")" and name in _TEXTS:
+        length = lexemes[end - 2].text
+    operand = lexemes[first]
+    literal = text_of(operand) if first == index - 1 else None
+    if literal is not None:
+        yield from _of_literal(operand, literal, name)
+    elif name in _INTEGERS:
+        yield from _to_integer(statement, first, index, end, is_operator=is_operator)
+    if literal is not None and length is not None and length.isdecimal():
+        if len(literal) > int(length):
+            yield Edit(operand.start, operand.end, quote_string(literal[: int(length)]))
+    elif length is not None or (name in ("char", "character") and end == index + 2):
+        yield from _cut(lexemes, first, end, length or "1", is_operator=is_operator)
+
+
+def _of_literal(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
+    if name in _INTEGERS:
+        _check_integer(operand, literal, _INTEGERS[name])
+    word = literal.strip().lower()
+    if name in _TIMES and word in _MOMENTS:
+        yield Edit(operand.start, operand.end, _MOMENTS[word])
+    if name in _BOOLEANS and word in _TRUE | _FALSE:
+        yield Edit(operand.start, operand.end, "'true'" if word in _TRUE else "'false'")
+
+
+def _check_integer(operand: Lexeme, literal: str, kind: str) -> None:
+    if _INTEGER.fullmatch(literal) is None:
+        message, sqlstate = f'invalid input syntax for type {kind}: "{literal}"', "22P02"
+    elif len(literal) > 100 or not -1 <= int(literal) >> (_BITS[kind] - 1) <= 0:
+        message, sqlstate = f'value "{literal}" is out of range for type {kind}', "22003"
+    else:
+        return
+    raise DataError(message, sqlstate=sqlstate, position=operand.start + 1)
+
+
+def _to_integer(
+    statement: Statement, first: int, index: int, end: int, *, is_operator: bool
+) -> Iterator[Edit]:
+    """A text with a point in it becomes none: it gets a sign at which DuckDB refuses it."""
+    lexemes = statement.lexemes
+    kind = statement.sql[lexemes[index + 1].start : lexemes[end - 1].end]
+    start, stop = lexemes[first].start, lexemes[index - 1].end
+    if _gives_text(lexemes, first, index):
+        yield Edit(start, start, "translate(")
+        yield Edit(stop, stop, f", '{_NO_DIGITS}', '{'?' * len(_NO_DIGITS)}')", closes=True)
+    elif is_column(lexemes, first, index):
+        column = statement.sql[start:stop]
+        strict = f"translate(CAST({column} AS VARCHAR), '{_NO_DIGITS}', '{'?' * len(_NO_DIGITS)}')"
+        made = f"CASE WHEN typeof({column}) = 'VARCHAR' THEN CAST({strict} AS {kind}) ELSE CAST({column} AS {kind}) END"
+        yield from _instead(lexemes, first, end, made, is_operator=is_operator)
+
+
+def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_operator: bool) -> Iterator[Edit]:
+    """The whole cast, with parentheses around it or those of CAST, is another expression."""
+    if is_operator:
+        yield Edit(lexemes[first].start, lexemes[end - 1].end, f"({made})")
+    else:
+        yield Edit(lexemes[first - 2].start, lexemes[end - 1].end, f"({made}")
+
+
+def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operator: bool) -> Iterator[Edit]:
+    """`varchar(n)` takes the first n characters."""
+    begin, behind = (first, end - 1) if is_operator else (first - 2, end)
+    yield Edit(lexemes[begin].start, lexemes[begin].start, "system.main.left(")
+    yield Edit(lexemes[behind].end, lexemes[behind].end, f", {length})", closes=True)
+
+
+def _behind_opening(lexemes: list[Lexeme], index: int) -> int:
+    depth = 0
+    for place in range(index - 1, -1, -1):
+        depth += (lexemes[place].text == ")") - (lexemes[place].text == "(")
+        if depth < 0:
+            return place + 1
+    return index
+
+
+def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:
+    """Whether an expression is a text for sure: a call of a function that gives one, a cast, a value of a JSON."""
+    if lexemes[first].text.lower() in _GIVE_TEXT and text_at(lexemes, first + 1) == "(":
+        return closing(lexemes, first + 1) == last - 1
+    if text_at(lexemes, first) == "(" and closing(lexemes, first) == last - 1:
+        return text_at(lexemes, last - 3) == "->>"
+    return text_at(lexemes, last - 2) == "::" and lexemes[last - 1].text.lower() in ("text", "varchar")

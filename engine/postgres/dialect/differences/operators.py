@@ -1,0 +1,84 @@
+"""Operators, subscripts and clauses whose signs are the same in both dialects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....parser.classify import StatementKind
+from ....parser.lexer import Kind
+from ..additions.forms import is_in_from
+from ..edits import Edit, text_at
+from ..operands import behind_type, closing, is_column
+from .statement import Statement
+
+
+def divide(statement: Statement, index: int) -> Iterator[Edit]:
+    """Integers give an integer, and zero is an error."""
+    place = statement.lexemes[index].start
+    yield Edit(place, place + 1, "//")
+
+
+def descending(statement: Statement, index: int) -> Iterator[Edit]:
+    """NULLs come first where nothing is said."""
+    lexemes = statement.lexemes
+    is_name = lexemes[index - 1].upper == "AS" or text_at(lexemes, index - 1) == "."
+    if (
+        not is_name
+        and text_at(lexemes, index + 1).upper() != "NULLS"
+        and statement.kind is not StatementKind.CREATE_INDEX
+    ):
+        yield Edit(lexemes[index].end, lexemes[index].end, " NULLS FIRST")
+
+
+def limit(statement: Statement, index: int) -> Iterator[Edit]:
+    """`LIMIT 1::int`: a number is one without its cast, and rows can be locked then."""
+    lexemes = statement.lexemes
+    is_number = index + 2 < len(lexemes) and lexemes[index + 1].kind in (Kind.NUMBER, Kind.PARAMETER)
+    if is_number and lexemes[index + 2].text == "::":
+        end = behind_type(lexemes, index + 3)
+        yield Edit(lexemes[index + 2].start, lexemes[end - 1].end, "")
+
+
+def series(statement: Statement, index: int) -> Iterator[Edit]:
+    """Outside of a FROM it gives a row for each value, not all in one."""
+    lexemes = statement.lexemes
+    is_unnested = text_at(lexemes, index - 2).lower() == "unnest"
+    if text_at(lexemes, index + 1) == "(" and not is_unnested and not is_in_from(lexemes, index):
+        end = lexemes[closing(lexemes, index + 1)].end
+        yield Edit(lexemes[index].start, lexemes[index].start, "unnest(")
+        yield Edit(end, end, ")", closes=True)
+
+
+def quantified(statement: Statement, index: int) -> Iterator[Edit]:
+    """`= ANY (…)` and the like, of an array: nothing is known of one that is NULL, where DuckDB says false or true.
+
+    `= ANY (ARRAY[a, b])` and `<> ALL (ARRAY[a, b])` are lists, which a CHECK may have, and which tell shards.
+    """
+    lexemes = statement.lexemes
+    if text_at(lexemes, index + 1) != "(" or lexemes[index - 1].kind is not Kind.SYMBOL:
+        return
+    end = closing(lexemes, index + 1)
+    if is_column(lexemes, index + 2, end):
+        yield Edit(lexemes[index + 2].start, lexemes[index + 2].start, "coalesce(")
+        yield Edit(lexemes[end - 1].end, lexemes[end - 1].end, ", [NULL])", closes=True)
+    else:
+        yield from _as_list(statement, index, end)
+
+
+def _as_list(statement: Statement, index: int, end: int) -> Iterator[Edit]:
+    lexemes = statement.lexemes
+    operator = {("=", "ANY"): " IN (", ("<>", "ALL"): " NOT IN ("}.get(
+        (text_at(lexemes, index - 1), lexemes[index].upper)
+    )
+    begin = index + 2
+    while text_at(lexemes, begin) == "(":
+        begin += 1
+    if operator is None or not statement.is_followed_by(begin - 1, "ARRAY", "["):
+        return
+    last = closing(lexemes, begin + 1)
+    is_whole = all(
+        one.kind in (Kind.WORD, Kind.QUOTED) or one.text in (")", "::", "[", "]") for one in lexemes[last:end]
+    )
+    if is_whole and last > begin + 2 and end < len(lexemes):
+        yield Edit(lexemes[index - 1].start, lexemes[begin + 1].end, operator)
+        yield Edit(lexemes[last].start, lexemes[end].end, ")")

@@ -1,0 +1,118 @@
+"""LIKE, SIMILAR TO and regular expressions: PostgreSQL's backslash escapes, and its own language of patterns.
+
+A pattern of SIMILAR TO is written anew as a regular expression, so it must stand in the statement.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ....errors import DataError, NotSupportedError
+from ....parser.lexer import Kind, Lexeme
+from ....types import quote_string
+from ..edits import Edit, text_at
+from ..operands import behind_operand
+from .statement import Statement
+
+_LIKE = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
+_SPECIAL = frozenset(".^$")
+"""What SIMILAR TO takes as it stands, and a regular expression does not."""
+_GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(\((?!\?))", re.DOTALL)
+
+
+def like(statement: Statement, index: int) -> Iterator[Edit]:
+    """LIKE and ILIKE, or one of their operators, at `index`."""
+    lexemes, operator = statement.lexemes, statement.lexemes[index]
+    follows = text_at(lexemes, index + 1)
+    if text_at(lexemes, index - 1) in ("(", ",", "") or follows.upper() in ("", "ANY", "ALL", "SOME"):
+        return  # As in CREATE TABLE t (LIKE other).
+    end = behind_operand(lexemes, index + 1)
+    if operator.text in _LIKE:
+        yield Edit(operator.start, operator.end, f" {_LIKE[operator.text]} ")
+    elif end < len(lexemes) and lexemes[end].upper == "ESCAPE":
+        if text_at(lexemes, end + 1) == "''":
+            yield Edit(lexemes[end].start, lexemes[end + 1].end, "")
+        return
+    pattern = text_of(lexemes[index + 1]) if end == index + 2 else None
+    if pattern is None or "\\" in pattern:
+        place = lexemes[end - 1].end
+        yield Edit(place, place, " ESCAPE '\\'", closes=True)
+
+
+def similar(statement: Statement, index: int) -> Iterator[Edit]:
+    """SIMILAR TO at `index`."""
+    lexemes = statement.lexemes
+    if not statement.is_followed_by(index, "TO"):
+        return
+    end = behind_operand(lexemes, index + 2)
+    pattern = text_of(lexemes[index + 2]) if end == index + 3 else None
+    if pattern is None:
+        raise _not_written(lexemes[min(index + 2, len(lexemes) - 1)])
+    escape = "\\"
+    if end < len(lexemes) and lexemes[end].upper == "ESCAPE":
+        escape = text_of(lexemes[end + 1]) or ""
+        end += 2
+    regex = quote_string(f"(?s){as_regex(pattern, escape)}")
+    yield Edit(lexemes[index + 2].start, lexemes[end - 1].end, regex)
+
+
+def _not_written(lexeme: Lexeme) -> NotSupportedError:
+    return NotSupportedError(
+        "the pattern of SIMILAR TO must be a string literal",
+        position=lexeme.start + 1,
+        hint="Use the ~ operator for a non-constant pattern.",
+    )
+
+
+def text_of(lexeme: Lexeme) -> str | None:
+    """What a plain text between single quotes says; None for everything else."""
+    if lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
+        return None
+    return lexeme.text[1:-1].replace("''", "'")
+
+
+def as_regex(pattern: str, escape: str = "\\") -> str:
+    """The regular expression that matches what a pattern of SIMILAR TO does."""
+    found: list[str] = []
+    place, is_in_brackets = 0, False
+    while place < len(pattern):
+        character = pattern[place]
+        place += 1
+        if character == escape and place < len(pattern):
+            found.append(re.escape(pattern[place]))
+            place += 1
+        elif is_in_brackets:
+            is_in_brackets = character != "]"
+            found.append("\\\\" if character == "\\" else character)
+        elif character == "[":
+            is_in_brackets = True
+            found.append(character)
+        elif character == "(":
+            found.append("(?:")
+        elif character in _SPECIAL or character == "\\":
+            found.append(f"\\{character}")
+        else:
+            found.append({"%": ".*", "_": "."}.get(character, character))
+    return "".join(found)
+
+
+def part(pattern: str, escape: str, lexeme: Lexeme) -> str:
+    """The regular expression for `substring(… SIMILAR pattern ESCAPE escape)`, which gives its only group."""
+    pieces = pattern.split(f'{escape}"') if escape else [pattern]
+    if len(pieces) == 1:
+        return f"(?s)^({as_regex(pattern, escape)})$"
+    if len(pieces) != 3:
+        raise DataError(
+            "SQL regular expression may not contain more than two escape-double-quote separators",
+            sqlstate="2200C",
+            position=lexeme.start + 1,
+        )
+    before, wanted, after = (as_regex(piece, escape) for piece in pieces)
+    # What stands before takes as little as it can.
+    return f"(?s)^(?:{before.replace('.*', '.*?')})({wanted})(?:{after})$"
+
+
+def groups_of(regex: str) -> int:
+    """How many groups a regular expression has whose texts can be asked for."""
+    return sum(found[1] is not None for found in _GROUP.finditer(regex))

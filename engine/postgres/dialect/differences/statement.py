@@ -1,0 +1,54 @@
+"""A statement under translation: its lexemes, and what its parts are in DuckDB's SQL.
+
+Leaves to others: the rules, by which a part becomes another (`patterns.py`, `casts.py`, `calls.py`, `operators.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+
+from ....parser.classify import StatementKind
+from ....parser.lexer import Lexeme, significant
+from ..edits import Edit, edited
+
+Rule = Callable[["Statement", int], Iterable[Edit]]
+"""Takes a statement and the index of a lexeme, and gives what is to be changed because of that."""
+
+
+class Statement:
+    """rules: by the word, in upper case, or the symbol at which they look."""
+
+    def __init__(self, sql: str, kind: StatementKind, rules: Mapping[str, Rule]) -> None:
+        self.sql = sql
+        self.kind = kind
+        self.lexemes: list[Lexeme] = significant(sql)
+        self._rules = rules
+
+    def edits(self, first: int = 0, last: int | None = None) -> Iterator[Edit]:
+        """What changes from one lexeme up to another. What was replaced as a whole is not looked at again."""
+        last = len(self.lexemes) if last is None else last
+        behind = 0
+        for index in range(first, last):
+            lexeme = self.lexemes[index]
+            rule = self._rules.get(lexeme.upper or lexeme.text) if lexeme.start >= behind else None
+            for edit in () if rule is None else rule(self, index):
+                yield edit
+                if edit.start == lexeme.start:
+                    behind = max(behind, edit.end)
+
+    def written(self, first: int, last: int) -> str:
+        """What stands from one lexeme up to another, in DuckDB's SQL."""
+        if first >= last:
+            return ""
+        start, end = self.lexemes[first].start, self.lexemes[last - 1].end
+        inner = [
+            Edit(edit.start - start, edit.end - start, edit.text, edit.closes)
+            for edit in self.edits(first, last)
+            if start <= edit.start and edit.end <= end
+        ]
+        return edited(self.sql[start:end], inner)
+
+    def is_followed_by(self, index: int, *words: str) -> bool:
+        """Whether these words or symbols stand behind a lexeme."""
+        ahead = self.lexemes[index + 1 : index + 1 + len(words)]
+        return [lexeme.upper or lexeme.text for lexeme in ahead] == list(words)

@@ -1,0 +1,133 @@
+"""How far an expression reaches, by PostgreSQL's precedence of operators: told by its lexemes.
+
+Leaves to others: what stands before an operator (`additions/missing_types.py`), and whether it is SQL at all.
+"""
+
+from __future__ import annotations
+
+from ...parser.lexer import Kind, Lexeme
+from .edits import text_at
+
+_SIGNS = frozenset({"+", "-", "~", "@"})
+_COMPARISONS = frozenset({"=", "<>", "!=", "<", ">", "<=", ">="})
+_NEVER = frozenset({",", ";", ")", "]", ".", ":", "::"})
+_TYPED = frozenset(
+    {"DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL", "BIT", "BYTEA", "JSON", "JSONB", "UUID"}
+)
+"""Types whose names stand before a text."""
+_MORE_OF_TYPES = (
+    ("PRECISION",),
+    ("VARYING",),
+    ("WITH", "TIME", "ZONE"),
+    ("WITHOUT", "TIME", "ZONE"),
+)
+_OPENING, _CLOSING = frozenset({"(", "["}), frozenset({")", "]"})
+
+
+def closing(lexemes: list[Lexeme], opening: int) -> int:
+    """The index of what closes the parenthesis or bracket at `opening`; of the end if nothing does."""
+    depth = 0
+    for index in range(opening, len(lexemes)):
+        text = lexemes[index].text
+        depth += (text in _OPENING) - (text in _CLOSING)
+        if depth == 0:
+            return index
+    return len(lexemes)
+
+
+def arguments(lexemes: list[Lexeme], opening: int) -> list[tuple[int, int]]:
+    """The spans of what stands between the commas of the parenthesis or bracket at `opening`."""
+    end, depth, start = closing(lexemes, opening), 0, opening + 1
+    found: list[tuple[int, int]] = []
+    for index in range(opening + 1, end):
+        text = lexemes[index].text
+        depth += (text in _OPENING) - (text in _CLOSING)
+        if depth == 0 and text == ",":
+            found.append((start, index))
+            start = index + 1
+    return [*found, (start, end)] if start < end or found else []
+
+
+def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:
+    """Whether there is a name with its qualifiers, and nothing else."""
+    names, dots = lexemes[first:last:2], lexemes[first + 1 : last : 2]
+    return (last - first) % 2 == 1 and (
+        all(one.kind in (Kind.WORD, Kind.QUOTED) for one in names)
+        and all(one.text == "." for one in dots)
+        and lexemes[first].upper
+        not in ("NULL", "TRUE", "FALSE", "CURRENT_DATE", "CURRENT_TIMESTAMP", "DEFAULT")
+    )
+
+
+def behind_operand(lexemes: list[Lexeme], start: int) -> int:
+    """The index behind the right operand of a LIKE that begins at `start`: what binds weaker is none of it."""
+    index = behind_primary(lexemes, start)
+    while index < len(lexemes):
+        lexeme = lexemes[index]
+        is_operator = lexeme.kind is Kind.SYMBOL and lexeme.text not in _COMPARISONS | _NEVER | _OPENING
+        if not is_operator:
+            return index
+        index = behind_primary(lexemes, index + 1)
+    return index
+
+
+def behind_primary(lexemes: list[Lexeme], start: int) -> int:
+    """The index behind a name, a literal, a call or what is in parentheses, with its signs, casts and subscripts."""
+    index = start
+    while text_at(lexemes, index) in _SIGNS:
+        index += 1
+    word = text_at(lexemes, index).upper()
+    if word == "CASE":
+        index = _behind_case(lexemes, index)
+    elif word == "(":
+        index = closing(lexemes, index) + 1
+    else:
+        is_typed = word in _TYPED and index + 1 < len(lexemes) and lexemes[index + 1].kind is Kind.STRING
+        index += 2 if is_typed else 1
+    while index < len(lexemes):
+        text = lexemes[index].text
+        if text == "::":
+            index = behind_type(lexemes, index + 1)
+        elif text in _OPENING:
+            index = closing(lexemes, index) + 1
+        elif text == "." or lexemes[index].upper == "COLLATE":
+            index += 2
+        elif [one.upper for one in lexemes[index : index + 3]] == ["AT", "TIME", "ZONE"]:
+            index = behind_primary(lexemes, index + 3)
+        else:
+            return index
+    return index
+
+
+def behind_type(lexemes: list[Lexeme], start: int) -> int:
+    """The index behind a type, such as `numeric(10, 2)[]` or `timestamp with time zone`."""
+    index = start + 1
+    while text_at(lexemes, index) == ".":
+        index += 2
+    while index < len(lexemes):
+        words = next(
+            (
+                more
+                for more in _MORE_OF_TYPES
+                if tuple(one.upper for one in lexemes[index : index + len(more)]) == more
+            ),
+            (),
+        )
+        if words:
+            index += len(words)
+        elif text_at(lexemes, index) == "(" or (
+            text_at(lexemes, index) == "[" and closing(lexemes, index) <= index + 2
+        ):
+            index = closing(lexemes, index) + 1
+        else:
+            return index
+    return index
+
+
+def _behind_case(lexemes: list[Lexeme], start: int) -> int:
+    depth = 0
+    for index in range(start, len(lexemes)):
+        depth += (lexemes[index].upper == "CASE") - (lexemes[index].upper == "END")
+        if depth == 0:
+            return index + 1
+    return len(lexemes)

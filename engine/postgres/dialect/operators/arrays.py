@@ -1,0 +1,70 @@
+"""PostgreSQL's operators for arrays, over DuckDB's lists. They differ mostly where NULLs are involved."""
+
+from __future__ import annotations
+
+import re
+
+from ....parser.declared_types import NUMERIC
+from ..array_literals import array_items, listed
+from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
+
+
+def as_array(operand: Operand, kind: str) -> Operand:
+    """An untyped operand as an array of this type; any other as it is."""
+    if not operand.is_untyped:
+        return operand
+    kind = re.sub(
+        r"^DECIMAL(?:\(\d+,\d\))?(?=\[)", NUMERIC, kind
+    )  # The other side's scale would round the elements.
+    items = None if operand.literal is None else array_items(operand.literal)
+    return operand.written(f"CAST({operand.sql if items is None else listed(items)} AS {kind})", kind)
+
+
+def _array_type(call: Call) -> str:
+    return next(one.type or "" for one in call.operands if one.family is Family.ARRAY)
+
+
+def compare(call: Call) -> str:
+    """An operator that DuckDB has, once its untyped operands are arrays."""
+    return call.with_operands([as_array(one, _array_type(call)) for one in call.operands])
+
+
+def quantified(call: Call) -> str | None:
+    """`value < ANY ('{1,2}')`: the elements have the type of the value."""
+    value, array = call.operands
+    if value.is_untyped or value.type == UNKNOWN:
+        return None
+    return call.with_operands([value, as_array(array, f"{value.type}[]")])
+
+
+def concatenate(call: Call) -> str:
+    """`||` of two arrays, or of an array and an element."""
+    left, right = (as_array(one, _array_type(call)) if one.type == UNTYPED else one for one in call.operands)
+    depths = [(one.type or "").count("[") for one in (left, right)]
+    if depths[0] > depths[1]:
+        return f"list_append({left.sql}, {right.sql})"
+    if depths[0] < depths[1]:
+        return f"list_prepend({left.sql}, {right.sql})"
+    return call.let((left, right), "coalesce({0} || {1}, {0}, {1})".format)
+
+
+def contains(call: Call) -> str:
+    """`@>` and `<@`: no array contains a NULL element."""
+    operands = [as_array(one, _array_type(call)) for one in call.operands]
+    whole, part = ("{0}", "{1}") if call.operator == "@>" else ("{1}", "{0}")
+    answer = f"list_has_all({whole}, {part}) AND list_position({part}, NULL) IS NULL"
+    return call.let(operands, f"if({whole} IS NULL, NULL, {answer})".format)
+
+
+def subscript(call: Call) -> str:
+    """Nothing stands before the first element; DuckDB counts negative subscripts from the end."""
+    array, *bounds = call.operands
+    return call.with_operands([array, *(_not_negative(call, bound) for bound in bounds)])
+
+
+def _not_negative(call: Call, bound: Operand) -> Operand:
+    if bound.literal is not None and bound.literal.isdecimal():
+        return bound
+    return bound.written(
+        call.let([bound.cast("BIGINT") if bound.is_untyped else bound], "if({0} < 0, 0, {0})".format)
+    )

@@ -1,0 +1,63 @@
+"""Gives untyped operands the type of the enum beside them: DuckDB would compare both as text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ....errors import DataError, NotSupportedError
+from ....parser.lexer import significant
+from ..array_literals import array_items
+from .arrays import as_array
+from .calls import Call, Family, Operand
+
+_EQUALITIES = frozenset({"=", "<>", "!=", "IN", "IS DISTINCT FROM", "IS NOT DISTINCT FROM"})
+
+
+def unify(call: Call) -> str:
+    """A comparison, or an expression whose operands share one type, such as CASE. Raises errors.Error."""
+    kind = next(one.type or "" for one in call.operands if one.family is Family.ENUM)
+    _check(call, kind, (one.literal for one in call.operands if one.is_untyped))
+    if (
+        call.operator == "BETWEEN"
+        and call.operands[0].is_untyped
+        and any(one.is_untyped for one in call.operands[1:])
+    ):
+        # PostgreSQL compares the two untyped ones as text, which nobody means.
+        raise NotSupportedError(
+            "BETWEEN with an untyped value, an untyped bound and an enum is not supported",
+            position=call.position,
+            hint="Cast the value to the enum.",
+        )
+    if call.operator in _EQUALITIES:  # These are right as text, and the planner can route by a plain literal.
+        return call.with_operands(call.operands)
+    return call.with_operands([_typed(one, kind) for one in call.operands])
+
+
+def quantified(call: Call) -> str | None:
+    """`value < ANY (array)` and the like. Raises DataError."""
+    if len(call.operands) != 2:
+        return None
+    value, array = call.operands
+    kind = (array.type or "").removesuffix("[]") if value.is_untyped else value.type or ""
+    if not kind.startswith("ENUM("):
+        return None
+    _check(call, kind, [value.literal, *(array_items(array.literal or "") or ())])
+    if call.detail in _EQUALITIES:
+        return call.with_operands(call.operands)
+    return call.with_operands([_typed(value, kind), as_array(array, f"{kind}[]")])
+
+
+def _typed(operand: Operand, kind: str) -> Operand:
+    return operand.cast(kind) if operand.is_untyped else operand
+
+
+def _check(call: Call, kind: str, literals: Iterable[str | None]) -> None:
+    labels = [lexeme.string for lexeme in significant(kind) if lexeme.string is not None]
+    for literal in literals:
+        if literal is not None and literal not in labels:
+            raise DataError(
+                f'invalid input value for enum: "{literal}"',
+                sqlstate="22P02",
+                position=call.position,
+                hint=f"Its labels are: {', '.join(labels)}.",
+            )

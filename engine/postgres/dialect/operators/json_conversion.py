@@ -1,0 +1,85 @@
+"""Converts SQL values to JSON as PostgreSQL does, in `to_json`, `json_build_object`, `json_agg` and their relatives.
+
+DuckDB writes bytes with its own escapes, timestamps without ISO 8601's `T`, and NaN as invalid JSON. Such values are
+replaced, also inside arrays and rows, before DuckDB's function gets them.
+"""
+
+from __future__ import annotations
+
+from ....parser.type_names import Type, parse_type
+from ....types import quote_identifier
+from .calls import UNKNOWN, UNTYPED, Call, Operand, bind, substituted
+from .texts import as_text
+
+_WITH_KEYS = ("_build_object()", "_object_agg()")
+
+
+def convert_arguments(call: Call) -> str:
+    """Returns the call with converted arguments."""
+    has_keys = call.operator.endswith(_WITH_KEYS)
+    operands = [
+        one.written(_argument(call, one, is_key=has_keys and at % 2 == 0) or one.sql)
+        for at, one in enumerate(call.operands)
+    ]
+    return call.with_operands(operands)
+
+
+def convert_aggregated(call: Call) -> str | None:
+    """Returns `json_agg` with the conversion after the aggregate, whose DISTINCT and ORDER BY need the values."""
+    if len(call.operands) != 1 or call.operands[0].type in (None, UNTYPED, UNKNOWN):
+        return None
+    text = call.with_operands(call.operands)
+    values = Operand(f"array_agg{text[text.index('(') :]}", f"{call.operands[0].type}[]")
+    converted = _argument(call, values, is_key=False)
+    return converted and f"to_json({converted})"
+
+
+def _argument(call: Call, operand: Operand, *, is_key: bool) -> str | None:
+    if operand.type is None or operand.type in (UNTYPED, UNKNOWN):
+        return None
+    if is_key and operand.type in ("DOUBLE", "FLOAT"):
+        return as_text(call, operand).sql
+    return _converted(call, operand.sql, parse_type(operand.type), 0)
+
+
+def _converted(call: Call, value: str, kind: Type, depth: int) -> str | None:
+    """Returns SQL for a value that DuckDB writes as PostgreSQL writes `value`, or None if `value` is one."""
+    name = f"__json{depth}"
+    if kind.name in ("LIST", "ARRAY") and not call.is_stored:
+        element = _converted(call, name, kind.parts[0], depth + 1)
+        return element and f"list_transform({value}, lambda {name}: {element})"
+    if kind.name in ("STRUCT", "TUPLE") and not call.is_stored:
+        row = _row(call, name, kind, depth + 1)
+        return row and bind(value, name, f"CASE WHEN {name} IS NOT NULL THEN {row} END")
+    if kind.name in ("BLOB", "INTERVAL"):
+        return as_text(call, Operand(value, kind.name)).sql
+    if kind.name in ("DOUBLE", "FLOAT"):
+        text = as_text(call, Operand(value, kind.name)).sql
+        quoted = substituted(text, "^(?:-?(NaN)|(-?Infinity))$", r'"\1\2"')
+        return f"CAST({quoted} AS JSON)"
+    if kind.name == "DATE" or kind.name.startswith("TIMESTAMP"):
+        return _iso_8601(value, kind.name)
+    return None
+
+
+def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
+    """The fields of an anonymous row are called f1, f2 and so on."""
+    numbers = range(1, len(kind.parts) + 1)
+    names = kind.names or [f"f{number}" for number in numbers]
+    fields = [f"{row}.{quote_identifier(one)}" for one in kind.names] or [f"{row}[{one}]" for one in numbers]
+    converted = [_converted(call, *field, depth) for field in zip(fields, kind.parts, strict=True)]
+    if kind.names and not any(converted):
+        return None
+    members = zip(names, converted, fields, strict=True)
+    return (
+        f"struct_pack({', '.join(f'{quote_identifier(name)} := {new or old}' for name, new, old in members)})"
+    )
+
+
+def _iso_8601(value: str, kind: str) -> str:
+    text = substituted(f"CAST({value} AS VARCHAR)", " [(]BC[)](.*)", r"\1 BC")
+    if kind != "DATE":
+        text = substituted(text, " ([0-9])", r"T\1")
+    if kind.endswith("TIME ZONE"):
+        text = substituted(text, "([+-][0-9]{2})( BC)?$", r"\1:00\2")
+    return text

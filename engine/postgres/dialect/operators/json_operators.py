@@ -1,0 +1,382 @@
+"""PostgreSQL's operators and functions for `json` and `jsonb`.
+
+Promises: a changed document keeps every digit of its numbers. In PostgreSQL's dialect a `jsonb` result has the text
+that PostgreSQL gives it, except inside a table or index definition.
+Leaves to others: that text (`json_text.py`), comparing values (`json_values.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from ....errors import NotSupportedError
+from ....types import quote_string
+from ..array_literals import array_items
+from . import json_values
+from .arrays import as_array
+from .calls import UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string
+from .json_text import as_json, as_jsonb, protected
+
+_PLAIN_KEY = re.compile(r"[^\W\d]\w*")
+_POINTER_STEP = re.compile(r"0|[1-9][0-9]*|[^-+\s0-9].*", re.DOTALL)
+"""A step of a path that means the same in a JSON pointer."""
+_LAST_STEP = re.compile(r"(\(.*) -> ((?:'[^']*'|-?\d+)\))", re.DOTALL)
+_INTEGER = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
+_OF_KEYS = {"?": "list_contains", "?|": "list_has_any", "?&": "list_has_all"}
+_CONTAINERS = "('ARRAY', 'OBJECT')"
+
+
+def _document(operand: Operand) -> Operand:
+    """The operand as JSON, by the cheapest SQL: for uses in which the spelling of its values does not matter."""
+    if operand.extraction is not None:
+        return operand.written(
+            operand.extraction.write(*(f"({one.sql})" for one in operand.extraction.inputs))
+        )
+    return operand.cast("JSON") if operand.is_untyped else operand
+
+
+def _is_document(operand: Operand) -> bool:
+    return operand.family is Family.JSON or operand.is_untyped or operand.type == UNKNOWN
+
+
+def unspelled(operand: Operand) -> Operand:
+    """A value out of a document in DuckDB's spelling, which is cheaper; any other operand as it is."""
+    if operand.extraction is None:
+        return operand
+    value = _document(operand)
+    return value if operand.family is Family.JSON else value.written(_as_text(value.sql))
+
+
+def _as_text(value: str) -> str:
+    """The text of an extracted value. `->>` in place of the last `->` saves parsing it again."""
+    found = _LAST_STEP.fullmatch(value)
+    return f"({value} ->> '$')" if found is None else f"{found[1]} ->> {found[2]}"
+
+
+def json_as_text(call: Call, operand: Operand) -> str:
+    """The text of a JSON value."""
+    if operand.declared != "jsonb" or operand.extraction is not None or call.is_stored:
+        return f"CAST({operand.sql} AS VARCHAR)"
+    return as_jsonb(protected(operand.sql))
+
+
+# Extraction.
+
+
+def extract(call: Call) -> Operand | None:
+    """`->`, `->>`, `#>` and `#>>`."""
+    document, key = call.operands
+    if not _is_document(document):
+        return None
+    if call.operator[0] == "#":
+        step = _by_path(key)
+    elif _INTEGER.fullmatch(key.type or ""):
+        step = _by_index(key, has_scalars=document.declared != "json" and not call.is_stored)
+    else:
+        step = _by_key(key)
+    return _extracted(call, document, step, as_text=call.operator.endswith(">>"))
+
+
+def subscript(call: Call) -> Operand | None:
+    """`document[key]`."""
+    document, *keys = call.operands
+    if document.family is not Family.JSON or call.detail != "[]" or len(keys) != 1:
+        return None
+    path = replace(keys[0], sql=f"[CAST({keys[0].sql} AS VARCHAR)]", type="VARCHAR[]", literal=None)
+    step = _by_path(path) if keys[0].literal is None else _by_steps([keys[0].literal]) or _by_path(path)
+    return _extracted(call, document, step, as_text=False)
+
+
+def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool) -> Operand:
+    inner = document.extraction or Extraction((_document(document),), str)
+    count = len(inner.inputs)
+    whole = Extraction(
+        inner.inputs + step.inputs, lambda *names: step.write(inner.write(*names[:count]), *names[count:])
+    )
+    declared = "json" if document.declared == "json" else "jsonb"
+
+    def plain(*names: str) -> str:
+        return _as_text(whole.write(*names)) if as_text else whole.write(*names)
+
+    def spelled(root: str, *keys: str) -> str:
+        text = (as_json if declared == "json" else as_jsonb)(whole.write(protected(root), *keys))
+        is_spelled = f"json_type({whole.write(root, *keys)}) IN ('DOUBLE', 'ARRAY', 'OBJECT')"
+        value = text if as_text else f"CAST({text} AS JSON)"
+        return f"CASE WHEN {is_spelled} THEN {value} ELSE {plain(root, *keys)} END"
+
+    if call.is_postgresql and not call.is_stored:
+        sql = call.let(whole.inputs, spelled)
+    else:
+        sql = plain(*(f"({one.sql})" for one in whole.inputs))
+    return Operand(sql, "VARCHAR" if as_text else "JSON", "" if as_text else declared, extraction=whole)
+
+
+def _by_key(key: Operand) -> Extraction:
+    if key.literal is None:
+        escaped = r"""regexp_replace({0}, '["\\]'::VARCHAR, '\\\0'::VARCHAR, 'g')"""
+        path = f"""if({{0}} = '', '/', '$."' || {escaped} || '"')"""
+        return Extraction(
+            (key.cast("VARCHAR"),), lambda document, name: f"({document} -> {path.format(name)})"
+        )
+    quoted = re.sub(r'["\\]', r"\\\g<0>", key.literal)
+    path = key.literal if _PLAIN_KEY.fullmatch(key.literal) else f'$."{quoted}"' if quoted else "/"
+    return Extraction((), lambda document: f"({document} -> {string(path)})")
+
+
+def _by_index(index: Operand, *, has_scalars: bool) -> Extraction:
+    """has_scalars: a scalar counts as an array of one element, as it does in `jsonb`."""
+    constant = () if index.literal is None else (index.literal,)
+
+    def write(document: str, number: str) -> str:
+        if not has_scalars or (constant and number not in ("0", "-1")):
+            return f"({document} -> {number})"
+        element = f"if(json_type(__value) NOT IN {_CONTAINERS} AND {number} IN (0, -1), __value, (__value -> {number}))"
+        return bind(document, "__value", element)
+
+    return Extraction(
+        () if constant else (index,), lambda document, *names: write(document, *names, *constant)
+    )
+
+
+def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
+    """By a JSON pointer; None for a path that none can express."""
+    known = [step for step in steps or () if step is not None and _POINTER_STEP.fullmatch(step)]
+    if not steps or len(known) < len(steps):
+        return None
+    pointer = "".join("/" + step.replace("~", "~0").replace("/", "~1") for step in known)
+    return Extraction((), lambda document: f"({document} -> {string(pointer)})")
+
+
+def _by_path(path: Operand) -> Extraction:
+    def write(document: str, steps: str) -> str:
+        return bind(f"json_array({document})", "__root", f"(__root -> {_pointer(steps, is_strict=False)})")
+
+    def write_unless_null(document: str, steps: str) -> str:
+        return f"if({document} IS NULL, NULL, {write(document, steps)})"
+
+    steps = None if path.literal is None else array_items(path.literal)
+    return _by_steps(steps) or Extraction((as_array(path, "VARCHAR[]"),), write_unless_null)
+
+
+def _escaped(key: str) -> str:
+    return f"replace(replace({key}, '~', '~0'), '/', '~1')"
+
+
+def _pointer(steps: str, *, is_strict: bool) -> str:
+    """The JSON pointer for a path into the one element of `__root`. is_strict: an invalid step is an error."""
+    index = "__step::INT32 + if(__step::INT32 < 0, json_array_length(__root, __above), 0)"
+    step = (
+        f"CASE WHEN json_type(__root, __above) IS DISTINCT FROM 'ARRAY' THEN {_escaped('__step')}"
+        f" WHEN regexp_full_match(__step, ' *[-+]?[0-9]+') THEN printf('%d', {index}) END"
+    )
+    if is_strict:
+        step = f"coalesce({step}, error('a path element is null, or no integer for an array'))"
+    return f"list_reduce({steps}, lambda __above, __step: __above || '/' || {step}, '/0')"
+
+
+# Tests.
+
+
+def _tested(call: Call, operands: Sequence[Operand], write: Callable[..., str]) -> Operand:
+    """The result of a test, which is NULL if an operand is."""
+    return Operand(call.let(operands, _strict(write)), "BOOLEAN")
+
+
+def _strict(write: Callable[..., str]) -> Callable[..., str]:
+    return lambda *names: f"if({' OR '.join(f'{name} IS NULL' for name in names)}, NULL, {write(*names)})"
+
+
+def has_key(call: Call) -> Operand | None:
+    """`?`, `?|` and `?&`."""
+    document, keys = call.operands
+    if document.family is not Family.JSON:
+        return None
+    keys = keys.cast("VARCHAR") if call.operator == "?" else as_array(keys, "VARCHAR[]")
+    function = _OF_KEYS[call.operator]
+    return _tested(
+        call, (_document(document), keys), lambda one, asked: f"{function}({json_values.keys(one)}, {asked})"
+    )
+
+
+def contains(call: Call) -> Operand:
+    """`@>` and `<@`."""
+    known = [_known(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
+
+    def write(*names: str) -> str:
+        whole, part = names if call.operator == "@>" else names[::-1]
+        if known[1]:
+            return json_values.contains_known(whole, known[1][0])
+        return (
+            json_values.known_contains(known[0][0], part) if known[0] else json_values.contains(whole, part)
+        )
+
+    return _tested(call, [_document(one) for one in call.operands], write)
+
+
+def _known(operand: Operand) -> list[Any]:
+    """The value of a literal or a parameter, as the only element; empty for any other operand."""
+    text = operand.value if operand.literal is None else operand.literal
+    try:
+        return [json.loads(text)] if isinstance(text, str) else []
+    except ValueError:
+        return []  # DuckDB reports it.
+
+
+def compare(call: Call) -> Operand | str | None:
+    """Comparisons, IN and IS DISTINCT FROM."""
+    if not all(map(_is_document, call.operands)):
+        return None
+    value, *others = call.operands
+    if value.is_untyped and any(one.is_untyped for one in others):
+        # PostgreSQL compares the two untyped ones as text, which nobody means.
+        raise NotSupportedError(
+            f"{call.operator} with an untyped value on both sides and jsonb is not supported",
+            position=call.position,
+            hint="Cast the value to jsonb.",
+        )
+    operands = [_document(one) for one in call.operands]
+    if call.operator in ("<", "<=", ">", ">="):
+        return _tested(call, operands, lambda left, right: json_values.compared(left, call.operator, right))
+    if call.operator == "BETWEEN":
+        keys = [one.written(call.let([one], _strict(json_values.sort_key))) for one in operands]
+        return call.with_operands(keys)
+    return call.with_operands([one.written(json_values.normalized(one.sql)) for one in operands])
+
+
+def sort_key(call: Call) -> str:
+    """What replaces a `jsonb` value in ORDER BY."""
+    return call.let([_document(call.operands[0])], _strict(json_values.sort_key))
+
+
+# Changes.
+
+
+def _changed(
+    call: Call, documents: Sequence[Operand], others: Sequence[Operand], write: Callable[..., str]
+) -> Operand:
+    """The `jsonb` that `write` makes from protected documents and other operands; NULL if one of them is."""
+    operands = [
+        *(one.written(one.protected or protected(one.cast("JSON").sql)) for one in documents),
+        *others,
+    ]
+    changed = call.let([replace(one, is_simple=False) for one in operands], _strict(write))
+    return Operand(f"CAST({as_jsonb(changed)} AS JSON)", "JSON", "jsonb", protected=changed)
+
+
+def _elements(value: str) -> str:
+    return f"if(json_type({value}) = 'ARRAY', json_extract({value}, '$[*]'), [{value}])"
+
+
+def concatenate(call: Call) -> Operand | None:
+    """`||`; None unless both operands are documents."""
+    if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
+        return None
+    is_jsonb = any(one.declared == "jsonb" for one in call.operands)
+    if not is_jsonb and any(one.literal is not None and not _known(one) for one in call.operands):
+        return None
+
+    def write(left: str, right: str) -> str:
+        pointer = f"'/' || {_escaped('__key')}"
+        member = f"json_set(__merged, {pointer}, json_extract({right}, {pointer}))"
+        merged = f"list_reduce(json_keys({right}), lambda __merged, __key: {member}, {left})"
+        joined = f"to_json(list_concat({_elements(left)}, {_elements(right)}))"
+        return f"if(json_type({left}) = 'OBJECT' AND json_type({right}) = 'OBJECT', {merged}, {joined})"
+
+    return _changed(call, call.operands, (), write)
+
+
+def delete(call: Call) -> Operand | None:
+    """`-` with a key, an array of keys or an index."""
+    document, key = call.operands
+    if document.family is not Family.JSON:
+        return None
+    scalar = "error('cannot delete from scalar')"
+    if _INTEGER.fullmatch(key.type or ""):
+        cases = f"WHEN 'OBJECT' THEN error('cannot delete from object using integer index') ELSE {scalar}"
+        element = (
+            f"CASE json_type({{0}}) WHEN 'ARRAY' THEN json_remove({{0}}, printf('$[%d]', {{1}})) {cases} END"
+        )
+        return _changed(call, [document], [key], element.format)
+
+    def write(value: str, keys: str) -> str:
+        listed = f"list_filter({keys if key.family is Family.ARRAY else f'[{keys}]'}, lambda __key: __key IS NOT NULL)"
+        rest = f"json_remove(__rest, '/' || {_escaped('__key')})"
+        members = f"list_reduce({listed}, lambda __rest, __key: {rest}, {value})"
+        is_kept = f"json_type(__value) <> 'VARCHAR' OR NOT list_contains({listed}, (__value ->> '$'))"
+        elements = f"to_json(list_filter(json_extract({value}, '$[*]'), lambda __value: {is_kept}))"
+        return f"CASE json_type({value}) WHEN 'OBJECT' THEN {members} WHEN 'ARRAY' THEN {elements} ELSE {scalar} END"
+
+    return _changed(call, [document], [key.cast("VARCHAR") if key.is_untyped else key], write)
+
+
+def _at_path(document: str, steps: str, verb: str, change: str) -> str:
+    """The document after `change`, which makes a new `__root`, using `__target`: the pointer for the steps."""
+    changed = bind(_pointer(steps, is_strict=True), "__target", f"json_extract({change}, '/0')")
+    return (
+        f"CASE WHEN json_type({document}) NOT IN {_CONTAINERS} THEN error('cannot {verb} path in scalar')"
+        f" WHEN len({steps}) = 0 THEN {document} ELSE {bind(f'json_array({document})', '__root', changed)} END"
+    )
+
+
+def delete_path(call: Call) -> Operand | None:
+    """`#-`."""
+    document, path = call.operands
+    if not _is_document(document):
+        return None
+    return _changed(
+        call,
+        [document],
+        [as_array(path, "VARCHAR[]")],
+        lambda value, steps: _at_path(value, steps, "delete", "json_remove(__root, __target)"),
+    )
+
+
+def set_path(call: Call) -> Operand | None:
+    """`jsonb_set(document, path, value [, create_if_missing])`."""
+    if len(call.operands) not in (3, 4):
+        return None
+    document, path, value, creates = (*call.operands, Operand("true", "BOOLEAN"))[:4]
+
+    def write(old: str, new: str, steps: str, may_create: str) -> str:
+        above = "regexp_replace(__target, '/[^/]*$', '')"
+        elements = f"json_extract(json_extract(__root, {above}), '$[*]')"
+        longer = f"if(regexp_matches(__target, '/-[0-9]+$'), [{new}] || {elements}, {elements} || [{new}])"
+        change = (
+            f"CASE WHEN NOT {may_create} OR json_exists(__root, __target) THEN json_replace(__root, __target, {new})"
+            f" WHEN json_type(__root, {above}) = 'OBJECT' THEN json_set(__root, __target, {new})"
+            f" WHEN json_type(__root, {above}) = 'ARRAY' THEN json_replace(__root, {above}, to_json({longer}))"
+            " ELSE __root END"
+        )
+        return _at_path(old, steps, "set", change)
+
+    return _changed(call, [document, value], [as_array(path, "VARCHAR[]"), creates.cast("BOOLEAN")], write)
+
+
+def each(call: Call) -> str | None:
+    """`jsonb_each(document)` and its variants, in FROM: the columns `key` and `value`."""
+    name = call.operator.removesuffix("()")
+    if (
+        len(call.operands) != 1
+        or call.clause not in ("FROM", "JOIN")
+        or (name == "json_each" and not call.is_postgresql)
+    ):
+        return None
+    is_jsonb = name.startswith("jsonb")
+    refusal = quote_string(f"cannot call {name} on a non-object")
+    value = (as_jsonb if is_jsonb else as_json)("__member[2]")
+    if name.endswith("_text"):
+        value = f"if(json_type(__member[2]) = 'NULL' OR prefix({value}, '\"'), ({value} ->> '$'), {value})"
+    else:
+        value = f"CAST({value} AS JSON)"
+    members = "list_zip(json_keys(__object), json_extract(__object, '$.*'))"
+    if is_jsonb:
+        members = f"list_select({members}, list_grade_up([(strlen(__key), __key) FOR __key IN json_keys(__object)]))"
+    rows = f"list_transform({members}, lambda __member: {{'key': __member[1], 'value': {value}}})"
+    checked = f"if(json_type(__object) <> 'OBJECT', error({refusal}), {rows})"
+    document = protected(call.operands[0].cast("JSON").sql)
+    query = f"(SELECT unnest({bind(document, '__object', checked)}, max_depth := 2))"
+    return query if call.has_alias else f"{query} AS {name}"

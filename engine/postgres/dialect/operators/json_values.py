@@ -1,0 +1,158 @@
+"""SQL for equality, order and containment of `jsonb` values, over DuckDB's JSON, which is text.
+
+Promises: containment is exact if one side is known. If neither is, it looks two levels deep, and is an error if the
+answer lies deeper: DuckDB takes four times as long to plan each further level. Fractional numbers compare as DOUBLE.
+Leaves to others: operands that are NULL (`json_operators.py`).
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ....types import quote_string
+from .calls import substituted
+from .json_text import STRING
+
+_DEPTH = 2
+_TOO_DEEP = (
+    "error('both sides of @> nest too deep: write one into the statement, or take their parts with ->')"
+)
+_NO_ORDER = "error('ordering jsonb arrays or objects of the same size is not supported')"
+_RANKS = (
+    "WHEN 'NULL' THEN 0 WHEN 'VARCHAR' THEN 1 WHEN 'BOOLEAN' THEN 3 WHEN 'ARRAY' THEN 4 WHEN 'OBJECT' THEN 5"
+)
+"""PostgreSQL's order of the kinds of values; numbers have 2."""
+_EXACT_BELOW = 2**53
+
+
+def normalized(value: str) -> str:
+    """A text that is the same for equal values."""
+    return substituted(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
+
+
+def sort_key(value: str) -> str:
+    """What sorts as `jsonb` does, except that arrays or objects of one size sort by their text."""
+    return f"({_size_key(value)}, if({_rank(value)} = 1, json_extract_string({value}, '$'), {normalized(value)}))"
+
+
+def compared(left: str, operator: str, right: str) -> str:
+    """An ordering comparison. It fails for different arrays or objects of one size."""
+    differ = f"{normalized(left)} <> {normalized(right)}"
+    is_open = f"{_rank(left)} > 3 AND {_size_key(left)} = {_size_key(right)} AND {differ}"
+    return f"if({is_open}, {_NO_ORDER}, {sort_key(left)} {operator} {sort_key(right)})"
+
+
+def _size_key(value: str) -> str:
+    """The kind of a value, then its number or its size. An empty array sorts before everything."""
+    text = f"CAST({value} AS VARCHAR)"
+    size = f"json_array_length({value}) + len(json_keys({value}))"
+    rank = f"if({_is(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"
+    return f"({rank}, coalesce(TRY_CAST({text} AS DOUBLE), {size}), coalesce(TRY_CAST({text} AS HUGEINT), 0))"
+
+
+def keys(value: str) -> str:
+    """The list of an object's keys. Those of an array are its texts, and a text is its own."""
+    values = f"CASE WHEN {_is(value, 'ARRAY')} THEN {_elements(value)} ELSE [{value}] END"
+    texts = f"list_filter({values}, lambda jsonb_one: {_is('jsonb_one', 'VARCHAR')})"
+    plain = f"list_transform({texts}, lambda jsonb_one: json_extract_string(jsonb_one, '$'))"
+    return f"list_concat(json_keys({value}), {plain})"
+
+
+# At the top, and only there, an array also contains each of its scalars.
+
+
+def contains_known(whole: str, part: Any) -> str:
+    """Whether a JSON has all of a value of Python's."""
+    forms = [part] if isinstance(part, dict | list) else [part, [part]]
+    return f"({' OR '.join(_has_known(whole, form, 0) for form in forms)}) IS TRUE"
+
+
+def known_contains(whole: Any, part: str) -> str:
+    """Whether a value of Python's has all of a JSON."""
+    scalars = [one for one in whole if not isinstance(one, dict | list)] if isinstance(whole, list) else []
+    return f"({' OR '.join(_known_has(form, part, 0) for form in (whole, *scalars))}) IS TRUE"
+
+
+def contains(whole: str, part: str) -> str:
+    """Whether a JSON has all of another."""
+    listed = f"CASE WHEN {_rank(whole)} = 4 AND {_rank(part)} < 4 THEN json_array({part}) ELSE {part} END"
+    return _has(whole, listed, _DEPTH)
+
+
+def _has_known(whole: str, part: Any, level: int) -> str:
+    if isinstance(part, dict):
+        inner = [_has_known(_member(whole, key), value, level) for key, value in part.items()]
+        return f"({' AND '.join([_is(whole, 'OBJECT'), *inner])})"
+    if not isinstance(part, list):
+        return _equals(whole, part)
+    one = f"jsonb_{level}"
+    inner = [f"{_count(_elements(whole), one, _has_known(one, value, level + 1))} > 0" for value in part]
+    return f"({' AND '.join([_is(whole, 'ARRAY'), *inner])})"
+
+
+def _known_has(whole: Any, part: str, level: int) -> str:
+    if isinstance(whole, dict):
+        names = f"list_has_all(CAST([{', '.join(map(quote_string, whole))}] AS VARCHAR[]), json_keys({part}))"
+        inner = [
+            f"({_member(part, key)} IS NULL OR {_known_has(value, _member(part, key), level)})"
+            for key, value in whole.items()
+        ]
+        return f"({' AND '.join([_is(part, 'OBJECT'), names, *inner])})"
+    if not isinstance(whole, list):
+        return _equals(part, whole)
+    one = f"jsonb_{level}"
+    is_there = " OR ".join(_known_has(value, one, level + 1) for value in whole) or "false"
+    return f"({_is(part, 'ARRAY')} AND {_count(_elements(part), one, f'({is_there}) IS NOT TRUE')} = 0)"
+
+
+def _has(whole: str, part: str, depth: int) -> str:
+    ours, theirs = f"jsonb_w{depth}", f"jsonb_p{depth}"
+    if depth:
+        below = _has(f"{ours}[2]", f"{theirs}[2]", depth - 1)
+        same = f"CASE WHEN {ours}[1] IS NOT DISTINCT FROM {theirs}[1] THEN {below} END"
+        inner = f"{_count(_children(part), theirs, f'{_count(_children(whole), ours, same)} = 0')} = 0"
+    else:
+        inner = f"CASE WHEN len({_children(part)}) = 0 THEN true ELSE {_TOO_DEEP} END"
+    return (
+        f"CASE WHEN {_rank(whole)} <> {_rank(part)} THEN false WHEN {normalized(whole)} = {normalized(part)} THEN true"
+        f" WHEN {_rank(part)} < 4 THEN false ELSE {inner} END"
+    )
+
+
+def _equals(value: str, scalar: Any) -> str:
+    text = f"json_extract_string({value}, '$')"
+    if scalar is None:
+        return _is(value, "NULL")
+    if isinstance(scalar, bool):
+        return f"({_is(value, 'BOOLEAN')} AND {text} = '{str(scalar).lower()}')"
+    if isinstance(scalar, str):
+        return f"({_is(value, 'VARCHAR')} AND {text} = {quote_string(scalar)})"
+    kind = "BIGNUM" if isinstance(scalar, int) and abs(scalar) >= _EXACT_BELOW else "DOUBLE"
+    return f"(TRY_CAST(CAST({value} AS VARCHAR) AS {kind}) = CAST('{scalar}' AS {kind}))"
+
+
+def _is(value: str, kind: str) -> str:
+    return f"json_type({value}) = '{kind}'"
+
+
+def _rank(value: str) -> str:
+    return f"CASE json_type({value}) {_RANKS} ELSE 2 END"
+
+
+def _member(value: str, key: str) -> str:
+    """By a JSON pointer, in which any key can be written."""
+    return f"json_extract({value}, {quote_string('/' + key.replace('~', '~0').replace('/', '~1'))})"
+
+
+def _elements(value: str) -> str:
+    """Those of an array, among which `null` is a value."""
+    return f"json_extract({value}, '$[*]')"
+
+
+def _children(value: str) -> str:
+    """(key, value) of what an object or an array has; the keys of an array are NULL."""
+    return f"list_zip(json_keys({value}), list_concat(json_extract({value}, '$.*'), {_elements(value)}))"
+
+
+def _count(values: str, name: str, condition: str) -> str:
+    return f"len(list_filter({values}, lambda {name}: {condition}))"

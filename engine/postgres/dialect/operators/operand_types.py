@@ -1,0 +1,273 @@
+"""The types of operands, from DuckDB's binder.
+
+A statement with an untranslated operator may not bind, so its plan cannot be read. Instead each operator in question
+is replaced by a *probe*: a call that binds its operands and then fails with an error that names their types. The
+binder reports the first probe that it reaches, with the scopes of all names right, and is asked again for the next.
+Promises: nothing runs. What was found is kept for all sessions, by the shape of the statement and the catalog version.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from dataclasses import field
+from functools import cached_property
+from itertools import pairwise
+
+from ....catalog.model import Catalog, Table
+from ....cluster.forwarding import forwarding
+from ....commands.describe import binder_errors
+from ....errors import Error, QueryCanceledError
+from ....executor.context import Context
+from ....gateway.gateway import Gateway
+from ....lazy import dataclass
+from ....parser.classify import StatementKind, classify
+from ....parser.clauses import parse_create_table
+from ....parser.declared_types import as_duckdb, column_types
+from ....parser.explain import parse_explain
+from ....parser.fingerprint import lately
+from ....parser.lexer import significant
+from ....parser.names import name_at
+from ....parser.reader import Reader
+from ....types import Column, quote_identifier
+from ...pg_catalog.layout import relations
+from .calls import UNTYPED, Family, Operand, family_of
+from .parser import Expressions, blanked, number_class
+
+_FUNCTION, _FIELD = "pi", "duckraft_operand_"
+_TOLD = re.compile(rf"{_FIELD}(\d+) (.*?)(?=, {_FIELD}|\)\)'[.] You might)", re.DOTALL)
+_SHAPES, _LONGEST_TEXT = 4096, 16_384
+_TYPED_BY_STRING = re.compile(
+    r"(?i)(?:\bread_\w+|\bquery\w*|from_json|struct_extract)\s*\(|\b(?:from|join)\s*'"
+)
+"""What makes the type of a column depend on a string, which a shape leaves out."""
+_HINTS = {
+    Family.JSON: re.compile(r"json|->|#>"),
+    Family.ARRAY: re.compile(r"\[|'\{|array|list|regexp_|split"),
+    Family.NUMERIC: re.compile(r"numeric|decimal"),
+    Family.ENUM: re.compile(r"enum"),
+    Family.DATETIME: re.compile(
+        r"date|time|interval|now|age|today|epoch|_(?:year|month|week|day|hour|minute|second)s"
+    ),
+    Family.BYTEA: re.compile(r"bytea|blob|code|sha\d|unhex|base64"),
+}
+"""What shows in a statement's text that it may make a value of a family."""
+
+
+def probe(operands: Iterable[tuple[int, str]]) -> str:
+    """The probe for some numbered operands."""
+    fields = ", ".join(f"{_FIELD}{number} := ({sql})" for number, sql in operands)
+    return f"{_FUNCTION}(struct_pack({fields}))"
+
+
+def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
+    """The types in the first probe that the binder reaches, by number; or none, and what it objects to instead."""
+    try:
+        errors = [
+            message
+            for message in binder_errors(context, context.to_bind(translate(_as_query(sql))))
+            if message
+        ]
+    except QueryCanceledError:
+        raise
+    except Error as error:
+        return {}, error.message  # Running the statement reports it, at the right position.
+    told = next((found for message in errors if (found := _TOLD.findall(message))), [])
+    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in told}, "".join(errors[:1])
+
+
+def _as_query(sql: str) -> str:
+    """The query or DML inside a statement; for a table or index definition, a query of its probes."""
+    reader, kind = Reader(sql), classify(sql).kind
+    if kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
+        return _as_query(
+            sql[
+                parse_explain(sql).body_start if kind is StatementKind.EXPLAIN else classify(sql).body_start :
+            ]
+        )
+    if kind is StatementKind.CREATE_TABLE:
+        return parse_create_table(sql).query or f"{_probes(reader)} FROM ({_columns(sql)})"
+    if kind in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
+        start = (reader.find(0, "TABLE" if kind is StatementKind.ALTER else "ON") or 0) + 1
+        while reader.word(start) in ("IF", "EXISTS", "ONLY"):
+            start += 1
+        name, _ = name_at(reader.lexemes, start) or ((), 0)
+        added = f", ({_columns(sql)})" if reader.find(0, "ADD") else ""
+        return f"{_probes(reader)} FROM {'.'.join(map(quote_identifier, name))}{added}"
+    body = None
+    if kind is StatementKind.COPY_TO:
+        body = reader.piece(2, reader.closing(1) or 0)
+    elif kind in (StatementKind.CREATE_DEFINITION, StatementKind.PREPARED):
+        body = reader.piece((reader.find(0, "AS") or reader.end) + 1, reader.end)
+    return sql if body is None else body.text
+
+
+def _probes(reader: Reader) -> str:
+    starts = [
+        at
+        for at in range(reader.end - 4)
+        if reader.lexemes[at + 4].text.startswith(_FIELD) and reader.lexemes[at].text == _FUNCTION
+    ]
+    calls = (reader.piece(at, (reader.closing(at + 1) or at) + 1) for at in starts)
+    return f"SELECT {', '.join(call.text for call in calls if call is not None)}"
+
+
+def _columns(sql: str) -> str:
+    """A query with the columns that a definition declares."""
+    columns = [
+        f"CAST(NULL AS {kind}) AS {quote_identifier(name)}"
+        for name, kind in column_types(as_duckdb(sql)[0])
+        if kind
+    ]
+    return f"SELECT {', '.join(columns) or 'NULL'}"
+
+
+@dataclass(slots=True)
+class Shape:
+    """What is known of the statements that differ only in their literals.
+
+    types: of their operands. is_plain: no rule applies to them. remember: keeps a shape for the next such statement.
+    """
+
+    remember: Callable[[Shape], None]
+    types: dict[str, str] = field(default_factory=dict)
+    is_plain: bool = False
+
+    def keep(self, *, is_plain: bool) -> None:
+        """All its types were found."""
+        self.is_plain = is_plain
+        self.remember(self)
+
+
+class _Known:
+    """The shapes that the sessions of a database have used lately."""
+
+    def __init__(self, _: Gateway) -> None:
+        self.shapes: OrderedDict[Hashable, Shape] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def remember(self, key: Hashable, shape: Shape) -> None:
+        with self._lock:
+            self.shapes[key] = shape
+            if len(self.shapes) > _SHAPES:
+                self.shapes.popitem(last=False)
+
+
+def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
+    """That of a statement whose parameters have these types."""
+    if len(sql) > _LONGEST_TEXT or _names_own(context, sql) or _TYPED_BY_STRING.search(sql):
+        return Shape(lambda _: None)
+    found = lately(sql)
+    text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
+    numbers = () if found is None else tuple(number_class(one) for one in found[1] if one[0] != "'")
+    key = (
+        text,
+        numbers,
+        context.dialect,
+        context.search_path,
+        context.gateway.catalog.version,
+        *types.items(),
+    )
+    known = context.gateway.shared(_Known)
+    return known.shapes.get(key) or Shape(lambda shape: known.remember(key, shape))
+
+
+def _names_own(context: Context, sql: str) -> bool:
+    """Whether a statement may name something that only its session has."""
+    return context.has_own_macros or any(name in sql.lower() for name in context.temporaries)
+
+
+class Names:
+    """What the catalog says about the names in a statement, without resolving them."""
+
+    def __init__(self, context: Context, expressions: Expressions) -> None:
+        self._context = context
+        self._expressions = expressions
+        self._sql = expressions.sql
+        self._names = [lexeme.identifier.lower() for lexeme in expressions.lexemes]
+        self._named = frozenset(self._names)
+
+    @cached_property
+    def _catalog(self) -> Catalog:
+        forwarding.catch_up(self._context)
+        return self._context.gateway.catalog
+
+    @cached_property
+    def _tables(self) -> list[Table]:
+        return [table for table in self._catalog.listed_tables() if table.name.lower() in self._named]
+
+    @cached_property
+    def _has_others(self) -> bool:
+        """Whether it may name a view, a type, a macro or something temporary."""
+        definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
+        return _names_own(self._context, self._sql) or any(
+            one.name.lower() in self._named for one in definitions
+        )
+
+    @property
+    def is_only_about_catalog(self) -> bool:
+        """Whether it reads PostgreSQL's catalog alone, which has its own translation. Such queries are long."""
+        return not self._named.isdisjoint(relations()) and not self._tables and not self._has_others
+
+    @cached_property
+    def families(self) -> set[Family]:
+        """Those that its values may belong to; too many rather than too few."""
+        if self._has_others:
+            return set(Family)
+        folded = self._sql.lower()
+        hinted = {family for family, hint in _HINTS.items() if hint.search(folded)}
+        kinds = {one.type for table in self._tables for one in table.columns}
+        return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
+
+    def column(self, qualifier: str, name: str) -> Operand:
+        """What is certain of the column that a name means, if that is one of a table; its SQL is left empty.
+
+        A type is given only if no rule is about it, which spares most probes.
+        """
+        qualifier, name = qualifier.lower(), name.lower()
+        columns, queries = self._aliases
+        is_open = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
+        found = [] if is_open else self._columns.get((qualifier, name), [])
+        kinds = {column.type for column, _ in found}
+        declared = {column.declared or ("json" if column.type == "JSON" else "") for column, _ in found}
+        is_plain = len(kinds) == 1 and family_of(min(kinds)) is Family.OTHER
+        return Operand(
+            "",
+            min(kinds) if is_plain else None,
+            min(declared) if len(declared) == 1 else "",
+            any(key for _, key in found),
+            is_simple=True,
+        )
+
+    @cached_property
+    def _aliases(self) -> tuple[set[str], set[str]]:
+        return self._expressions.aliases()
+
+    @cached_property
+    def _has_hidden_columns(self) -> bool:
+        """Whether it may read a view or the like, whose columns could have any name."""
+        views = (one.name.lower() for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
+        functions = (
+            node
+            for node in self._expressions.nodes
+            if node.operator.endswith("()") and node.clause in ("FROM", "JOIN")
+        )
+        return _names_own(self._context, self._sql) or not self._named.isdisjoint(views) or any(functions)
+
+    @cached_property
+    def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:
+        """By each qualifier that they may have, the empty one too, and by name."""
+        found: dict[tuple[str, str], list[tuple[Column, bool]]] = {}
+        words = [word for word in self._names if word != "as"]
+        for table in self._tables:
+            name = table.name.lower()
+            if name in self._context.temporaries or name in self._aliases[1]:
+                continue
+            keys = {key.lower() for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
+            for qualifier in {"", name, *(alias for word, alias in pairwise(words) if word == name)}:
+                for column in table.columns:
+                    entry = (column, column.name.lower() in keys)
+                    found.setdefault((qualifier, column.name.lower()), []).append(entry)
+        return found

@@ -1,0 +1,397 @@
+"""Finds the expressions in a statement, with PostgreSQL's operator precedence.
+
+Promises: it never fails and needs no grammar of statements: what is not an operand or an operator is skipped. It does
+not recurse into brackets, so no nesting is too deep.
+Leaves to others: whether the statement is valid, and what an operator means (`rules.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from itertools import pairwise
+
+from ....lazy import dataclass
+from ....parser.lexer import Kind, Lexeme, significant
+from ..operands import behind_type
+
+COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
+
+_IS, _COMPARISON, _MEMBERSHIP, _OTHER, _SUM, _PRODUCT, _POWER, _ZONE, _SIGN = range(1, 10)
+_PRECEDENCE = {
+    **dict.fromkeys(COMPARISONS, _COMPARISON),
+    **dict.fromkeys(("IS DISTINCT FROM", "IS NOT DISTINCT FROM"), _IS),
+    **dict.fromkeys(("BETWEEN", "IN", "LIKE", "ILIKE"), _MEMBERSHIP),
+    **dict.fromkeys(("+", "-"), _SUM),
+    **dict.fromkeys(("*", "/", "//", "%"), _PRODUCT),
+    "^": _POWER,
+    "AT TIME ZONE": _ZONE,
+}
+_OPERATOR_CHARACTERS = frozenset("+-*/<>=~!@#%^&|?")
+_KEEP_SIGN = frozenset("~!@#%^&|?")
+"""An operator can end in `+` or `-` only if it has one of these."""
+_KEYWORDS = frozenset(
+    """
+    ALL AND ANY AS ASC BETWEEN BOTH BY CHECK DEFAULT DESC DISTINCT ELSE END ESCAPE EXCEPT FOR FROM GROUP HAVING ILIKE
+    IN INTERSECT INTO IS JOIN LATERAL LEADING LIKE LIMIT NOT OFFSET ON OR ORDER PLACING QUALIFY RETURNING SELECT SET
+    SIMILAR SOME THEN TO TRAILING UNION USING VALUES VARIADIC WHEN WHERE WITH
+    """.split()  # noqa: SIM905
+)
+_NO_ALIASES = (_KEYWORDS - {"AS"}) | {"LEFT", "RIGHT", "FULL", "INNER", "CROSS", "NATURAL", "WINDOW", "FETCH"}
+_FRAMES = frozenset({"ROWS", "RANGE", "GROUPS"})
+_BEFORE_PARAMETERS = _FRAMES | {"INTERVAL", "FIRST", "NEXT", "SAMPLE"}
+"""Words after which `?` is a parameter, although they could be column names."""
+_QUERIES = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE"})
+_CLAUSES = frozenset({"SELECT", "FROM", "JOIN", "ON", "WHERE", "SET", "HAVING", "RETURNING", "WHEN", "LIMIT"})
+_TESTS = frozenset({"NULL", "TRUE", "FALSE", "UNKNOWN"})
+_UNITS = frozenset({"YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"})
+_CLOSING = {"(": ")", "[": "]", "{": "}", "CASE": "END"}
+
+
+@dataclass(slots=True, eq=False)
+class Node:
+    """An expression.
+
+    operator: a symbol, keywords in upper case, or a function as `name()`; empty for anything else. first, last: the
+    span of its lexemes. operands: those of the operator. children: all expressions directly inside it. detail: the
+    type of a cast, the comparison before ANY or ALL or between rows, the brackets of a subscript. clause: the clause
+    of which it is a whole item, such as `ORDER`.
+    """
+
+    operator: str
+    first: int
+    last: int
+    operands: list[Node] = field(default_factory=list)
+    children: list[Node] = field(default_factory=list)
+    detail: str = ""
+    clause: str = ""
+
+
+class Expressions:
+    """Those of one statement.
+
+    nodes: all of them, each after those inside it. roots: the outermost ones. blocks: for each lexeme, the index at
+    which its query block begins. A column name means the same throughout a block. shape: the lexemes, `blanked`.
+    """
+
+    def __init__(self, sql: str) -> None:
+        self.sql = sql
+        self.lexemes = [part for lexeme in significant(sql) for part in _without_signs(lexeme)]
+        self.words = [lexeme.upper or lexeme.text for lexeme in self.lexemes]
+        self.shape = [blanked(lexeme) for lexeme in self.lexemes]
+        self._has_set_operation = not {"UNION", "INTERSECT", "EXCEPT"}.isdisjoint(self.words)
+        self.nodes: list[Node] = []
+        self.blocks: list[int] = []
+        self._groups: dict[int, tuple[int, list[Node]]] = {}
+        """By the index of an opening bracket or CASE: the index of its end, and the expressions in between."""
+        self._read_groups()
+        self.roots = self._scan(0, len(self.words))
+
+    def word(self, index: int) -> str:
+        """A bare word in upper case, any other lexeme as it is; empty outside the statement."""
+        return self.words[index] if 0 <= index < len(self.words) else ""
+
+    def span(self, node: Node) -> tuple[int, int]:
+        """The offsets at which its text starts and ends."""
+        return self.lexemes[node.first].start, self.lexemes[node.last - 1].end
+
+    def has_alias(self, node: Node) -> bool:
+        """Whether a name follows an item of FROM."""
+        is_name = node.last < len(self.words) and self.lexemes[node.last].kind in (Kind.WORD, Kind.QUOTED)
+        return is_name and self.words[node.last] not in _NO_ALIASES
+
+    def aliases(self) -> tuple[set[str], set[str]]:
+        """The names that the statement may give to columns and to queries, in lower case; rather too many."""
+        columns: set[str] = set()
+        queries: set[str] = set()
+        for node in self.nodes:
+            if node.operator != "NAME" and not (node.operator.endswith("()") and node.operator != "()"):
+                continue
+            name = self.lexemes[node.first].identifier.lower()
+            before = node.first - 1 - (self.word(node.first - 1) == "AS")
+            is_alias = before < node.first - 1 or self._ends_operand(before)
+            is_common = self.word(node.last) == "AS" and self.word(node.last + 1) in (
+                "(",
+                "NOT",
+                "MATERIALIZED",
+            )
+            if is_alias or node.operator != "NAME":  # A column is named after its function, too.
+                columns.add(name)
+            if is_common or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
+                queries.add(name)
+                columns.update(self.lexemes[one.first].identifier.lower() for one in node.operands)
+        return columns, queries
+
+    def _ends_operand(self, index: int) -> bool:
+        word = self.word(index)
+        is_symbol = index < 0 or self.lexemes[index].kind is Kind.SYMBOL
+        return word in (")", "]", "END") or not (is_symbol or word in _KEYWORDS or word in _QUERIES)
+
+    @property
+    def defines_table(self) -> bool:
+        """Whether its expressions are defaults, constraints, generated columns or index keys."""
+        return self.word(0) in ("CREATE", "ALTER") and not {
+            "SELECT",
+            "VALUES",
+            "MACRO",
+            "FUNCTION",
+            "TRIGGER",
+        }.intersection(self.words)
+
+    def _read_groups(self) -> None:
+        opened: list[tuple[int, int]] = []
+        block = 0
+        for index, word in enumerate(self.words):
+            word = "" if self.word(index - 1) in (".", "AS") and word in ("CASE", "END") else word
+            if word in _QUERIES or word in ("CONFLICT", "RETURNING"):
+                block = index
+            self.blocks.append(block)
+            if word in _CLOSING:
+                opened.append((index, block))
+            elif opened and word == _CLOSING[self.words[opened[-1][0]]]:
+                start, block = opened.pop()
+                self._groups[start] = (index, self._scan(start + 1, index))
+
+    def _scan(self, index: int, end: int) -> list[Node]:
+        """The expressions between two lexemes."""
+        found: list[Node] = []
+        clause = ""
+        while index < end:
+            word, before = self.words[index], self.word(index - 1)
+            if word in _CLAUSES or word == "BY":
+                clause = before if word == "BY" else word
+            is_target = clause == "SET" and before in ("SET", ",")
+            node = self._expression(index, end, _SIGN if is_target else 0)
+            if node is not None and clause == "ORDER" and not self._has_set_operation:
+                node = self._node("ORDER", node.first, node.last, [node])
+            if node is not None:
+                node.clause = "TARGET" if is_target else clause
+                found.append(node)
+            index = index + 1 if node is None else node.last
+        return found
+
+    def _node(
+        self,
+        operator: str,
+        first: int,
+        last: int,
+        operands: list[Node],
+        detail: str = "",
+        others: list[Node] | None = None,
+    ) -> Node:
+        children = sorted([*operands, *others], key=lambda one: one.first) if others else operands
+        self.nodes.append(Node(operator, first, last, operands, children, detail))
+        return self.nodes[-1]
+
+    # Operators.
+
+    def _expression(self, index: int, end: int, weakest: int) -> Node | None:
+        """The longest expression at `index` whose operators bind tighter than `weakest`."""
+        left = self._operand(index, end)
+        while left is not None and left.last < end:
+            at = left.last + 1 + (self.word(left.last + 1) == "NOT")
+            if self.words[left.last] == "IS" and self.word(at) in _TESTS and weakest < _IS:
+                left = self._node("", left.first, at + 1, [left])
+                continue
+            operator, start = self._operator(left.last)
+            precedence = _PRECEDENCE.get(operator, _OTHER)
+            whole = self._binary(left, operator, start, end) if operator and precedence > weakest else None
+            if whole is None:
+                break
+            left = whole
+        return left
+
+    def _operator(self, index: int) -> tuple[str, int]:
+        """The binary operator at `index` and the index after it; empty if there is none."""
+        word = self.words[index]
+        if word == "?" and self.word(index - 1) in _BEFORE_PARAMETERS:
+            return "", index
+        if word == "?" and self.word(index + 1) in ("|", "&"):
+            return word + self.words[index + 1], index + 2
+        if word == "OPERATOR" and index + 1 in self._groups:
+            closing = self._groups[index + 1][0]
+            return self.words[closing - 1], closing + 1
+        if word != "=>" and _OPERATOR_CHARACTERS.issuperset(word):
+            return word, index + 1
+        if word == "BETWEEN" and self.word(index - 1) in _FRAMES:
+            return "", index
+        index += word == "NOT"
+        for count in (1, 3, 4):
+            if (words := " ".join(self.words[index : index + count])) in _PRECEDENCE:
+                return words, index + count
+        return "", index
+
+    def _binary(self, left: Node, operator: str, start: int, end: int) -> Node | None:
+        if self.word(start) in ("ANY", "SOME", "ALL") or operator == "IN":
+            opening = start + (operator != "IN")
+            if opening not in self._groups or self.word(left.first - 2) == "POSITION":
+                return None
+            items, others = self._items(opening)
+            last = self._groups[opening][0] + 1
+            kind = "" if not items else "IN" if operator == "IN" else "ANY"
+            return self._node(kind, left.first, last, [left, *items], operator, others)
+        precedence = _PRECEDENCE.get(operator, _OTHER)
+        right = self._expression(start, end, precedence)
+        if right is None:
+            return None
+        operands = [left, right]
+        if operator == "BETWEEN" and self.word(right.last) == "AND":
+            high = self._expression(right.last + 1, end, precedence)
+            operands += [high] if high else []
+        elif operator in COMPARISONS and left.operator == right.operator == "ROW":
+            kind = "ROWS" if len(left.operands) == len(right.operands) else ""
+            return self._node(kind, left.first, right.last, left.operands + right.operands, operator)
+        return self._node(operator, left.first, operands[-1].last, operands)
+
+    # Operands.
+
+    def _operand(self, index: int, end: int) -> Node | None:
+        """A primary expression with its signs, casts and subscripts."""
+        first = index
+        while index < end and self.words[index] in ("+", "-"):
+            index += 1
+        node = self._primary(index) if index < end else None
+        while node is not None and node.last < end and (whole := self._postfix(node)) is not None:
+            node = whole
+        return node if node is None or first == index else self._node("SIGN", first, node.last, [node])
+
+    def _postfix(self, node: Node) -> Node | None:
+        at, word = node.last, self.words[node.last]
+        if word == "::" and at + 1 < len(self.words):
+            last = min(behind_type(self.lexemes, at + 1), len(self.words))
+            return self._node("CAST", node.first, last, [node], " ".join(self.words[at + 1 : last]))
+        if word == "[" and at in self._groups:
+            closing, inner = self._groups[at]
+            covered = {index for one in inner for index in range(one.first, one.last)}
+            between = "".join(self.words[index] for index in range(at, closing + 1) if index not in covered)
+            return self._node("[]", node.first, closing + 1, [node, *inner], between)
+        if word in (".", "COLLATE") and at + 1 < len(self.words):
+            return self._node("", node.first, at + 2, [node])
+        return None
+
+    def _primary(self, index: int) -> Node | None:
+        word, kind = self.words[index], self.lexemes[index].kind
+        if word == "CASE" and index in self._groups:
+            return self._case(index)
+        if word == "ARRAY" and self.word(index + 1) == "[" and index + 1 in self._groups:
+            return self._list("ARRAY", index, index + 1)
+        if word == "ROW" and index + 1 in self._groups:
+            return self._list("ROW", index, index + 1)
+        if index in self._groups:
+            return self._list({"(": "()", "[": "ARRAY"}.get(word, ""), index, index)
+        if kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER) or word == "NULL":
+            return self._node("VALUE", index, index + 1, [])
+        if kind not in (Kind.WORD, Kind.QUOTED) or word in _KEYWORDS:
+            return None
+        last = index + 1
+        while self.word(last) == "." and last + 1 < len(self.words):
+            last += 2
+        if self.word(last) == "(" and last in self._groups:
+            return self._call(index, last)
+        return self._typed_literal(index) or self._node("NAME", index, last, [])
+
+    def _typed_literal(self, index: int) -> Node | None:
+        """Such as `date '2026-01-01'` and `interval '1' day`."""
+        at = behind_type(self.lexemes, index)
+        if (
+            at >= len(self.words)
+            or self.lexemes[at].kind is not Kind.STRING
+            or self.lexemes[index].kind is not Kind.WORD
+        ):
+            return None
+        last = at + 1
+        while self.words[index] == "INTERVAL" and self.word(last) in _UNITS:
+            last += 2 if self.word(last + 1) == "TO" else 1
+        value = self._node("VALUE", at, at + 1, [])
+        return self._node("LITERAL", index, last, [value], " ".join(self.words[index:at]))
+
+    def _list(self, operator: str, first: int, opening: int) -> Node:
+        items, others = self._items(opening)
+        if operator == "()" and len(items) != 1:
+            operator = "ROW" if items else ""
+        return self._node(operator, first, self._groups[opening][0] + 1, items, others=others)
+
+    def _items(self, opening: int) -> tuple[list[Node], list[Node]]:
+        """The comma-separated items in brackets; or, if they hold a query, none and its expressions."""
+        closing, inner = self._groups[opening]
+        if self.word(opening + 1) in _QUERIES:
+            return [], inner
+        return self._parts(inner, [opening, *self._separators(opening, (",",)), closing]), []
+
+    def _aggregated(self, opening: int) -> tuple[list[Node], list[Node]]:
+        """Returns the arguments of an aggregate without DISTINCT, and the expressions of its ORDER BY."""
+        closing, inner = self._groups[opening]
+        start = opening + (self.word(opening + 1) in ("DISTINCT", "ALL"))
+        end = min(self._separators(opening, ("ORDER",)), default=closing)
+        commas = [at for at in self._separators(opening, (",",)) if at < end]
+        arguments = [node for node in inner if node.first < end]
+        return self._parts(arguments, [start, *commas, end]), inner[len(arguments) :]
+
+    def _separators(self, opening: int, words: tuple[str, ...]) -> list[int]:
+        """The indexes of these words directly inside a group."""
+        found: list[int] = []
+        index = opening + 1
+        while index < self._groups[opening][0]:
+            found += [index] if self.words[index] in words else []
+            index = self._groups[index][0] + 1 if index in self._groups else index + 1
+        return found
+
+    def _parts(self, inner: list[Node], bounds: list[int]) -> list[Node]:
+        """One node for each nonempty span between two bounds."""
+        parts: list[Node] = []
+        waiting = inner[::-1]
+        for before, last in pairwise(bounds):
+            inside: list[Node] = []
+            while waiting and waiting[-1].first < last:
+                inside.append(waiting.pop())
+            if len(inside) == 1 and (inside[0].first, inside[0].last) == (before + 1, last):
+                parts += inside
+            elif before + 1 < last:
+                parts.append(self._node("", before + 1, last, [], others=inside))
+        return parts
+
+    def _case(self, index: int) -> Node:
+        """Its operands are the values that it can have."""
+        closing, inner = self._groups[index]
+        parts = self._parts(inner, [index, *self._separators(index, ("WHEN", "THEN", "ELSE")), closing])
+        values = [part for part in parts if self.words[part.first - 1] in ("THEN", "ELSE")]
+        others = [part for part in parts if self.words[part.first - 1] not in ("THEN", "ELSE")]
+        return self._node("CASE", index, closing + 1, values, others=others)
+
+    def _call(self, first: int, opening: int) -> Node:
+        closing, inner = self._groups[opening]
+        name = self.lexemes[opening - 1].identifier.lower()
+        if name == "cast" and (at := self._separators(opening, ("AS",))):
+            value, *_ = self._parts(inner, [opening, at[0], closing]) or [
+                self._node("", opening, closing, [])
+            ]
+            return self._node("CAST", first, closing + 1, [value], " ".join(self.words[at[0] + 1 : closing]))
+        items, others = self._aggregated(opening) if name.endswith("_agg") else self._items(opening)
+        last = closing + 1
+        while self.word(last) in ("FILTER", "OVER", "WITHIN"):
+            last += 2 if self.words[last] == "WITHIN" else 1
+            end, more = self._groups.get(last, (last, []))
+            last, others = min(end + 1, len(self.words)), [*others, *more]
+        is_builtin = opening == first + 1 or (opening == first + 3 and self.words[first] == "PG_CATALOG")
+        return self._node(f"{name}()" if is_builtin else "", first, last, items, others=others)
+
+
+def blanked(lexeme: Lexeme) -> str:
+    """The same text for literals of one type; a word in upper case; any other lexeme as it is."""
+    if lexeme.kind is Kind.NUMBER:
+        return number_class(lexeme.text)
+    return "''" if lexeme.kind is Kind.STRING else lexeme.upper or lexeme.text
+
+
+def number_class(text: str) -> str:
+    """The same text for integers of one width, and for all other numbers."""
+    return "0" * (1 + (len(text) > 9) + (len(text) > 18)) if text.isdecimal() else "0.0"
+
+
+def _without_signs(lexeme: Lexeme) -> list[Lexeme]:
+    """Splits `=-` into `=` and `-`, as PostgreSQL does."""
+    text = lexeme.text
+    if lexeme.kind is not Kind.SYMBOL or text[-1] not in "+-" or not _KEEP_SIGN.isdisjoint(text):
+        return [lexeme]
+    length = max(len(text.rstrip("+-")), 1)
+    signs = [Lexeme(Kind.SYMBOL, text[at], lexeme.start + at) for at in range(length, len(text))]
+    return [Lexeme(Kind.SYMBOL, text[:length], lexeme.start), *signs]

@@ -1,0 +1,344 @@
+"""Rewrites the operators of one statement.
+
+Promises: a statement to which no rule applies comes back as the same object: in microseconds, if its shape is known.
+Leaves to others: the rest of the dialect, which is applied to the result.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from ....errors import ProgrammingError
+from ....executor.context import Context
+from ....parser.classify import StatementKind, classify
+from ....parser.dialect import Dialect
+from ....parser.lexer import Kind, significant
+from ....storage import interruption
+from ..column_names import named
+from .calls import UNKNOWN, UNTYPED, Call, Operand
+from .json_operators import unspelled
+from .operand_types import Names, Shape, ask, probe, shape_of
+from .parser import Expressions, Node
+from .rules import RULES, Rule
+
+_ADDITIONS = re.compile(
+    r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc", re.IGNORECASE
+)
+"""A text without any of these needs no rule in DuckDB's dialect."""
+_KINDS = frozenset(
+    {
+        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE),
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.ALTER, StatementKind.PREPARED, StatementKind.COPY_TO),
+    }
+)
+_CAST_TYPES = {
+    "JSON": ("JSON", "json"),
+    "JSONB": ("JSON", "jsonb"),
+    "TEXT": ("VARCHAR", ""),
+    "VARCHAR": ("VARCHAR", ""),
+    **{name: (kind, "") for name, kind in (("INT", "INTEGER"), ("INT4", "INTEGER"), ("INT8", "BIGINT"))},
+    **{name: (name, "") for name in ("INTEGER", "BIGINT", "SMALLINT", "BOOLEAN", "UUID")},
+}
+_MOST_BOUND = 5_000_000
+"""Characters that are bound for one statement: about ten seconds."""
+_GIVES_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
+_REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
+
+
+def with_operators(
+    context: Context,
+    sql: str,
+    translate: Callable[[str], str],
+    types: Mapping[str, str],
+    values: Mapping[str, object],
+) -> str:
+    """The statement with DuckDB's SQL for PostgreSQL's operators. Raises errors.Error.
+
+    translate: applies the steps that follow this one. types: DuckDB's of the parameters that have one, by number or
+    name. values: of the parameters, if the result is only for this run.
+    """
+    is_postgresql = context.dialect is Dialect.POSTGRESQL
+    if not is_postgresql and _ADDITIONS.search(sql) is None:
+        return sql
+    shape = shape_of(context, sql, types)
+    if shape.is_plain:
+        return sql
+    if classify(sql).kind not in _KINDS:
+        shape.keep(is_plain=True)
+        return sql
+    statement = _Statement(context, Expressions(sql), shape, types, values)
+    if not statement.pending() or _find_types(statement, shape, partial(ask, context, translate=translate)):
+        shape.keep(is_plain=not statement.has_rules)
+    return statement.text()
+
+
+def _find_types(
+    statement: _Statement, shape: Shape, ask: Callable[[str], tuple[dict[int, str], str]]
+) -> bool:
+    """Put the types of the pending operands into the shape; whether all were found. Raises errors.Error."""
+    if statement.names.is_only_about_catalog:
+        return False
+    budget = _MOST_BOUND
+
+    def learn(only: str | None) -> tuple[bool, str]:
+        nonlocal budget
+        text = statement.probing(only)
+        budget -= len(text)
+        if budget < 0:
+            raise ProgrammingError(
+                "statement is too complex: finding the types of its operands takes too long",
+                sqlstate="54001",
+                hint="Split it, or cast the operands of its operators.",
+            )
+        interruption.go_on()
+        found, objection = ask(text)
+        shape.types.update((statement.probed[number], kind) for number, kind in found.items())
+        return bool(found), objection
+
+    while pending := statement.pending():
+        is_found, objection = learn(None)
+        # If the objection is to one of the probes, not to the statement, the others must still be typed.
+        if not is_found and (
+            (objection and objection == learn("")[1]) or not any(learn(key)[0] for key in pending)
+        ):
+            return False
+    return True
+
+
+class _Statement:
+    """Translates a statement with the types that its shape has so far.
+
+    probed: the keys of the operands in the probes of the last pass. has_rules: a rule was applied.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        expressions: Expressions,
+        shape: Shape,
+        types: Mapping[str, str],
+        values: Mapping[str, object],
+    ) -> None:
+        self._expressions = expressions
+        self._shape = shape
+        self._types = types
+        self._values = values
+        self.names = Names(context, expressions)
+        self._is_postgresql = context.dialect is Dialect.POSTGRESQL
+        self._has_macro = context.gateway.has_macro
+        self._is_stored = expressions.defines_table
+        marks = sorted(
+            node.first
+            for node in expressions.nodes
+            if node.operator == "VALUE" and expressions.words[node.first] == "?"
+        )
+        self._numbers = {index: str(number) for number, index in enumerate(marks, start=1)}
+        self._spellings: dict[tuple[str, ...], list[tuple[str, ...]]] = defaultdict(list)
+        for node in expressions.nodes if "GROUP" in expressions.words else ():
+            if node.operator in ("->", "->>", "#>", "#>>", "[]"):
+                self._spellings[self._unqualified(node)].append(self._words(node))
+        self._aliases = dict(named(significant(expressions.sql)))
+        self._done: dict[Node, Operand] = {}
+        self._changed: set[Node] = set()
+        self._only: str | None = None
+        self._with_nulls = False
+        self._written = expressions.sql
+        self.probed: list[str] = []
+        self.has_rules = False
+
+    def pending(self) -> list[str]:
+        """The keys of the operands whose types are still needed."""
+        self._written = self._rewritten(None, with_nulls=False)
+        return list(dict.fromkeys(self.probed))
+
+    def probing(self, only: str | None) -> str:
+        """The text to bind. only: the key of the one operand that is probed; None for all that are pending."""
+        return self._rewritten(only, with_nulls=True)
+
+    def text(self) -> str:
+        """The translation, in which operands without a type are UNKNOWN."""
+        return self._rewritten("", with_nulls=False) if self.probed or self._with_nulls else self._written
+
+    def _rewritten(self, only: str | None, *, with_nulls: bool) -> str:
+        self._only, self._with_nulls = only, with_nulls
+        self._done, self._changed, self.probed = {}, set(), []
+        for node in self._expressions.nodes:
+            self._done[node] = self._translated(node)
+        sql = self._expressions.sql
+        return self._spliced(0, len(sql), self._expressions.roots, {}) if self._changed else sql
+
+    def _spliced(self, start: int, end: int, children: Iterable[Node], others: Mapping[Node, Operand]) -> str:
+        """A part of the user's text with the translations of the expressions in it."""
+        sql, pieces = self._expressions.sql, []
+        for child in children:
+            first, last = self._expressions.span(child)
+            is_item = child.clause in ("SELECT", "RETURNING") and child in self._changed
+            alias = self._aliases.get(last, "") if is_item else ""
+            text = (others.get(child) or self._done[child]).sql
+            if is_item and not alias and text.startswith("CAST("):
+                text = f"({text})"  # The column must not be named after a cast that the user did not write.
+            # A translation may begin or end with a word where the user had a symbol.
+            pieces += [sql[start:first], f" {text}{alias} " if text != sql[first:last] else text]
+            start = last
+        return "".join(pieces) + sql[start:end]
+
+    def _with_operands(self, node: Node, operands: Sequence[Operand]) -> str:
+        others = dict(zip(node.operands, operands, strict=False))
+        return self._spliced(*self._expressions.span(node), node.children, others)
+
+    def _translated(self, node: Node) -> Operand:
+        operands = tuple(self._done[one] for one in node.operands)
+        plain = self._as_written(node, operands)
+        has_rules = node.operator in RULES and not self._is_macro(node.operator)
+        result = self._by_rules(node, operands) if has_rules else None
+        if isinstance(result, str):
+            result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
+        if result is not None and result.extraction is not None:
+            result = self._as_grouped(node, result)
+        result = replace(result or plain, has_parameter=plain.has_parameter)
+        if result.sql != plain.sql or not self._changed.isdisjoint(node.children):
+            self._changed.add(node)
+        return result
+
+    def _is_macro(self, operator: str) -> bool:
+        """A user's macro replaces a function that DuckDB lacks."""
+        return operator.endswith("()") and self._has_macro(operator.removesuffix("()"))
+
+    def _as_grouped(self, node: Node, value: Operand) -> Operand:
+        """A JSON value that may be grouped by must have one translation, which DuckDB can match wherever it stands."""
+        spellings = self._spellings.get(self._unqualified(node), [])
+        if len(set(spellings)) > 1:
+            return unspelled(value)  # DuckDB resolves no names in a call with a lambda before it compares.
+        return replace(value, extraction=None) if len(spellings) > 1 else value
+
+    def _unqualified(self, node: Node) -> tuple[str, ...]:
+        expressions = self._expressions
+        kept = (
+            at
+            for at in range(node.first, node.last)
+            if "." not in (expressions.word(at), expressions.word(at + 1))
+        )
+        return tuple(expressions.lexemes[at].identifier.lower() for at in kept)
+
+    def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
+        """The expression without a rule, with what its text says about its type."""
+        if node.operator == "VALUE":
+            return self._value(node)
+        text = self._with_operands(node, ())
+        if node.operator == "NAME":
+            *_, qualifier, name = (
+                "",
+                *(one.identifier for one in self._expressions.lexemes[node.first : node.last : 2]),
+            )
+            return replace(self.names.column(qualifier, name), sql=text)
+        whole = Operand(
+            text,
+            declared="json" if _GIVES_JSON.fullmatch(node.operator) else "",
+            is_simple=node.operator in _REPEATABLE
+            and node.operands == node.children
+            and all(one.is_simple for one in operands),
+            has_parameter=any(self._done[one].has_parameter for one in node.children),
+        )
+        match node.operator, operands:
+            case "()", [inner]:
+                return replace(inner, sql=text)
+            case "SIGN", [Operand(type="INTEGER" | "DECIMAL", literal=str()) as number]:
+                return replace(whole, type=number.type, literal="".join(self._words(node)))
+            case "CAST" | "LITERAL", [inner]:
+                kind, declared = _CAST_TYPES.get(node.detail.removeprefix("PG_CATALOG . "), (None, ""))
+                literal = inner.literal if inner.type == UNTYPED else None
+                return replace(whole, type=kind, declared=declared, literal=literal, value=inner.value)
+        return whole
+
+    def _value(self, node: Node) -> Operand:
+        lexeme = self._expressions.lexemes[node.first]
+        if lexeme.kind is Kind.NUMBER:
+            return Operand(
+                lexeme.text,
+                "INTEGER" if lexeme.text.isdecimal() else "DECIMAL",
+                literal=lexeme.text,
+                is_simple=True,
+            )
+        if lexeme.kind is not Kind.PARAMETER:
+            return Operand(lexeme.text, UNTYPED, literal=lexeme.string, is_simple=True)
+        name = self._numbers.get(node.first, lexeme.text[1:])
+        kind = self._types.get(name, UNTYPED)
+        null = f"CAST(NULL AS {kind})" if kind else "NULL"
+        return Operand(
+            null if self._with_nulls else f"${name}",
+            kind,
+            "jsonb" if kind == "JSON" else "parameter",
+            value=self._values.get(name),
+            is_simple=True,
+            has_parameter=True,
+        )
+
+    def _by_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
+        expressions = self._expressions
+        call = Call(
+            node.operator,
+            operands,
+            node.detail,
+            node.clause,
+            expressions.span(node)[0] + 1,
+            partial(self._with_operands, node),
+            self._is_postgresql,
+            self._is_stored,
+            expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
+            expressions.has_alias(node),
+        )
+        rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
+        if any(rule.families or rule.needs_types for rule in rules):
+            call = replace(call, operands=tuple(map(self._typed, node.operands)))
+            asked = {
+                key: one.sql
+                for key, one in zip(map(self._key, node.operands), call.operands, strict=True)
+                if one.type is None
+            }
+            if asked:
+                self.probed += asked
+                return probe(enumerate(asked.values(), start=len(self.probed) - len(asked)))
+        for rule in rules:
+            if not rule.families or any(one.family in rule.families for one in call.operands):
+                self.has_rules = True
+                if (result := rule.rewrite(call)) is not None:
+                    return result
+        return None
+
+    def _may_apply(self, rule: Rule, call: Call) -> bool:
+        if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
+            return False
+        is_seen = any(one.family in rule.families for one in call.operands)
+        is_open = any(one.type is None for one in call.operands)
+        return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
+
+    def _typed(self, node: Node) -> Operand:
+        operand = self._done[node]
+        if operand.type is not None:
+            return operand
+        kind = self._shape.types.get(key := self._key(node), None if self._only in (None, key) else UNKNOWN)
+        if kind == "JSON":
+            return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
+        return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
+
+    def _words(self, node: Node) -> tuple[str, ...]:
+        return tuple(self._expressions.words[node.first : node.last])
+
+    def _key(self, node: Node) -> str:
+        """What is the same for operands of one type: the query block, and the text without its literals."""
+        while node.operator == "()":
+            node = node.operands[0]
+        shape = (self._shape_at(index) for index in range(node.first, node.last))
+        return " ".join((str(self._expressions.blocks[node.first]), *shape))
+
+    def _shape_at(self, index: int) -> str:
+        lexeme = self._expressions.lexemes[index]
+        if lexeme.kind is not Kind.PARAMETER:
+            return self._expressions.shape[index]
+        return f"${self._types.get(self._numbers.get(index, lexeme.text[1:]), UNTYPED)}"

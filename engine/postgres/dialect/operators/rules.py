@@ -1,0 +1,184 @@
+"""Which rule translates an operator or function, by its name and the types of its operands."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from ....lazy import dataclass
+from . import arrays, datetimes, enums, json_conversion, json_operators, number_formats, texts
+from .calls import UNTYPED, Call, Family, Operand, Rewrite
+from .parser import COMPARISONS
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """rewrite: applies to a call for which `when` holds, and of which an operand belongs to one of the `families`.
+
+    `when` does not see the types of operands. Without families the rule applies whatever they are, and it gets them
+    only if it `needs_types`. is_addition: DuckDB's dialect has no such operator, so it applies there too.
+    """
+
+    operators: Iterable[str]
+    rewrite: Rewrite
+    families: tuple[Family, ...] = ()
+    when: Callable[[Call], bool] = lambda _: True
+    needs_types: bool = False
+    is_addition: bool = False
+
+
+def _compare_rows(call: Call) -> str:
+    """Pair by pair: the first that differs or has a NULL decides. DuckDB sorts a NULL as the greatest value."""
+    count = len(call.operands) // 2
+    operands = list(call.operands)
+    for index in range(count):
+        left, right = operands[index], operands[count + index]
+        for one, other, at in ((left, right, index), (right, left, count + index)):
+            if one.is_untyped and other.family is Family.ENUM:
+                operands[at] = one.cast(other.type or "")
+    pairs = [f"{{{index}}} %s {{{count + index}}}" for index in range(count)]
+    if call.detail in ("=", "<>", "!="):
+        joined = (" AND " if call.detail == "=" else " OR ").join(pair % call.detail for pair in pairs)
+        return f"({joined.format(*(f'({one.sql})' for one in operands))})"
+    template = pairs[-1] % call.detail
+    for pair in reversed(pairs[:-1]):
+        template = f"{pair % call.detail[0]} OR ({pair % '='} AND ({template}))"
+    return call.let(operands, template.format)
+
+
+def _cast_extracted(call: Call) -> Operand | str | None:
+    """A number, date or the like out of a JSON document does not depend on its spelling there."""
+    if call.detail == "JSONB" and call.operands[0].declared == "jsonb":
+        return call.operands[0]  # The cast changes nothing, and the next operator may not need the spelling.
+    return None if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")) else _unspelled(call)
+
+
+def _unspelled(call: Call) -> str:
+    return call.with_operands([json_operators.unspelled(call.operands[0])])
+
+
+def _extract_path(call: Call) -> Operand | None:
+    """`jsonb_extract_path(document, step, …)` is `#>`."""
+    if len(call.operands) < 2:
+        return None
+    document, *steps = call.operands
+    path = Operand(f"[{', '.join(one.cast('VARCHAR').sql for one in steps)}]", "VARCHAR[]")
+    operator = "#>>" if call.operator.endswith("_text()") else "#>"
+    return json_operators.extract(replace(call, operator=operator, operands=(document, path)))
+
+
+def _beside_numeric(call: Call) -> str | None:
+    """An untyped parameter beside a numeric is one. Left open, it is described as an integer, and refuses a fraction.
+
+    The cast adds decimals. So it is left out of queries, which would show that, and of products, which would overflow.
+    """
+    if call.operator in "*/" and any((one.type or "").startswith("DECIMAL(38") for one in call.operands):
+        return None
+    return call.with_operands([one.cast("numeric") if one.type == UNTYPED else one for one in call.operands])
+
+
+def _has_open_parameter(call: Call) -> bool:
+    return call.is_write and any(one.type == UNTYPED and one.has_parameter for one in call.operands)
+
+
+def _has_untyped(call: Call) -> bool:
+    return any(one.is_untyped and (one.literal is not None or one.has_parameter) for one in call.operands)
+
+
+def _has_no_number(call: Call) -> bool:
+    return not any(one.type in ("INTEGER", "DECIMAL") for one in call.operands)
+
+
+def _may_be_negative(call: Call) -> bool:
+    return not all(one.type == "INTEGER" and one.sql.isdecimal() for one in call.operands[1:])
+
+
+def _is_declared(name: str) -> Callable[[Call], bool]:
+    return lambda call: any(one.declared.startswith(name) for one in call.operands)
+
+
+def _orders_literal(call: Call) -> bool:
+    """Equality with a literal array becomes IN later, which the planner can route by."""
+    is_literal = (
+        len(call.operands) == 2 and call.operands[1].type == UNTYPED and not call.operands[1].has_parameter
+    )
+    return is_literal and call.detail in ("<", "<=", ">", ">=")
+
+
+def _has_extraction(call: Call) -> bool:
+    return any(one.extraction is not None for one in call.operands)
+
+
+def _is_about_jsonb(call: Call) -> bool:
+    """In DuckDB's dialect JSON compares as text, unless an operand is cast to `jsonb`."""
+    is_cast = any(
+        one.type == "JSON" and one.declared == "jsonb" and one.extraction is None for one in call.operands
+    )
+    return _has_no_number(call) and (call.is_postgresql or is_cast)
+
+
+_EQUALITIES = ("=", "<>", "!=", "IN")
+_COMPARING = (*COMPARISONS, "BETWEEN", "IN", "IS DISTINCT FROM", "IS NOT DISTINCT FROM")
+_UNIFYING = ("CASE", "ARRAY", "coalesce()", "greatest()", "least()", "nullif()")
+_EACH = ("jsonb_each()", "jsonb_each_text()", "json_each()", "json_each_text()")
+_BUILDERS = tuple(
+    f"{kind}_{name}()" for kind in ("json", "jsonb") for name in ("build_object", "build_array", "object_agg")
+)
+_JSON, _ARRAY, _ENUM, _DATETIME = (Family.JSON,), (Family.ARRAY,), (Family.ENUM,), (Family.DATETIME,)
+_RULES = (
+    Rule(("->", "->>"), json_operators.extract, needs_types=True),
+    Rule(("#>", "#>>"), json_operators.extract, needs_types=True, is_addition=True),
+    Rule(
+        ("jsonb_extract_path()", "jsonb_extract_path_text()"),
+        _extract_path,
+        needs_types=True,
+        is_addition=True,
+    ),
+    Rule(("?", "?|", "?&"), json_operators.has_key, needs_types=True, is_addition=True),
+    Rule(("#-",), json_operators.delete_path, needs_types=True, is_addition=True),
+    Rule(("jsonb_set()",), json_operators.set_path, is_addition=True),
+    Rule(_EACH, json_operators.each, is_addition=True),
+    Rule(
+        ("to_json()", "row_to_json()", "array_to_json()"), json_conversion.convert_arguments, needs_types=True
+    ),
+    Rule(("to_jsonb()", *_BUILDERS), json_conversion.convert_arguments, needs_types=True, is_addition=True),
+    Rule(
+        ("json_agg()", "jsonb_agg()"), json_conversion.convert_aggregated, needs_types=True, is_addition=True
+    ),
+    Rule(("@>", "<@"), json_operators.contains, _JSON, is_addition=True),
+    Rule(_COMPARING, json_operators.compare, _JSON, _is_about_jsonb, is_addition=True),
+    Rule(("ORDER",), json_operators.sort_key, _JSON, _is_declared("jsonb")),
+    Rule(("-",), json_operators.delete, _JSON),
+    Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
+    Rule(("CAST",), texts.cast, when=lambda call: texts.is_cast_to_text(call.detail), needs_types=True),
+    Rule(("CAST",), _cast_extracted, when=_has_extraction),
+    Rule(("json_typeof()", "jsonb_typeof()"), _unspelled, when=_has_extraction),
+    Rule(("||",), arrays.concatenate, _ARRAY),
+    Rule(("||",), json_operators.concatenate, _JSON),
+    Rule(("||",), texts.concatenate, needs_types=True),
+    Rule(("@>", "<@"), arrays.contains, _ARRAY),
+    Rule((*COMPARISONS, "&&"), arrays.compare, _ARRAY, _has_untyped),
+    Rule(("[]",), arrays.subscript, _ARRAY, _may_be_negative),
+    Rule((*_COMPARING, *_UNIFYING), enums.unify, _ENUM, _has_untyped),
+    Rule(("ANY",), enums.quantified, (Family.ENUM, Family.ARRAY), _has_untyped),
+    Rule(("ANY",), arrays.quantified, when=_orders_literal, needs_types=True),
+    Rule(("ROWS",), _compare_rows, needs_types=True),
+    Rule(("+",), datetimes.add, _DATETIME, _has_no_number),
+    Rule(("-",), datetimes.subtract, _DATETIME, _has_no_number),
+    Rule(("*", "/"), datetimes.scale, _DATETIME),
+    Rule(("+", "-", "*", "/"), _beside_numeric, (Family.NUMERIC,), _has_open_parameter),
+    Rule(("AT TIME ZONE",), datetimes.at_time_zone),
+    Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
+    Rule(("to_char()",), number_formats.to_char, is_addition=True),
+    Rule(_COMPARING, texts.compare_padded, (Family.CHAR,), _is_declared("bpchar")),
+    Rule(_EQUALITIES, texts.compare_extracted, when=_has_extraction),
+    Rule(("~", "~*", "!~", "!~*"), texts.match),
+    Rule(("LIKE", "ILIKE", "~~", "~~*", "!~~", "!~~*"), texts.match, (Family.CHAR,)),
+    Rule(("length()", "char_length()"), texts.length, (Family.BYTEA, Family.CHAR)),
+)
+RULES: dict[str, list[Rule]] = defaultdict(list)
+"""By operator. The first that gives a result counts."""
+for _rule in _RULES:
+    for _operator in _rule.operators:
+        RULES[_operator].append(_rule)

@@ -1,0 +1,61 @@
+"""A statement of a session in PostgreSQL's dialect, in DuckDB's SQL.
+
+Leaves to others: what changes (`additions`, `operators`, `postgresql`).
+"""
+
+from __future__ import annotations
+
+import datetime
+from collections.abc import Mapping
+from dataclasses import replace
+from decimal import Decimal
+
+from ...errors import Error
+from ...executor.context import Context
+from ...types import Parameters
+from .additions import translated
+from .translation import Translation, in_duckdb, rewritten
+
+_TYPES = {
+    bool: "BOOLEAN",
+    int: "BIGINT",
+    float: "DOUBLE",
+    Decimal: "DECIMAL",
+    bytes: "BLOB",
+    datetime.date: "DATE",
+    datetime.time: "TIME",
+    datetime.datetime: "TIMESTAMP",
+    datetime.timedelta: "INTERVAL",
+    str: "VARCHAR",
+}
+
+
+def translation(context: Context, sql: str, parameters: Parameters = None) -> Translation | None:
+    """The statement in DuckDB's SQL; None if it is the same there. Raises errors.Error.
+
+    Then the open transaction has failed, as with every other error of a statement.
+    """
+    try:
+        # PostgreSQL's protocol has applied the additions already, in either dialect.
+        text = sql if context.client.protocol == "postgres" else translated(context, sql, _types(parameters))
+        before = None if text is sql else rewritten(sql, text)
+        made = in_duckdb(text, context.dialect)
+        return before if made is None else replace(made, before=before)
+    except Error as error:
+        context.connections.transactions.fail(error)
+        raise
+
+
+def _types(parameters: Parameters) -> dict[str, str]:
+    """The types of the parameters by number or name. A string has none, as with PostgreSQL's drivers."""
+    named = parameters.items() if isinstance(parameters, Mapping) else enumerate(parameters or (), start=1)
+    return {str(name): kind for name, value in named if not isinstance(value, str) and (kind := _type(value))}
+
+
+def _type(value: object) -> str | None:
+    if isinstance(value, list | tuple):
+        element = next(filter(None, map(_type, value)), None)
+        return element and f"{element}[]"
+    if isinstance(value, datetime.datetime) and value.tzinfo is not None:
+        return "TIMESTAMP WITH TIME ZONE"
+    return _TYPES.get(type(value))

@@ -1,0 +1,35 @@
+"""The databases of a server as PostgreSQL's catalog tells them."""
+
+from __future__ import annotations
+
+from zlib import crc32
+
+from ...gateway.gateway import Gateway
+from ...gateway.services.databases import MAIN
+from .contents import FIRST_OF_USERS, OWNER, Contents
+from .layout import SCHEMA as S
+from .static import Columns, columns
+
+_MANY = 1_000_000_000
+
+
+def names(gateway: Gateway) -> tuple[str, ...]:
+    """Those that there are now."""
+    return (MAIN, *(() if gateway.databases is None else gateway.databases.names()))
+
+
+def table(databases: tuple[str, ...]) -> Columns:
+    """What `CONTENTS` reads. The OID of a database follows from its name."""
+    return columns(
+        "oid:UINTEGER name:VARCHAR",
+        [(1 if name == MAIN else FIRST_OF_USERS + crc32(name.encode()) % _MANY, name) for name in databases],
+    )
+
+
+CONTENTS: Contents = {
+    "pg_database": f"""
+        SELECT oid, name AS datname, {OWNER} AS datdba, 6 AS encoding, 'c' AS datlocprovider, true AS datallowconn,
+            -1 AS datconnlimit, 1663 AS dattablespace, 'C' AS datcollate, 'C' AS datctype, 1262 AS tableoid
+        FROM {S}.source_databases
+    """
+}

@@ -1,0 +1,511 @@
+"""PostgreSQL's functions that clients call, as macros over our relations.
+
+Promises: what PostgreSQL would answer of this database, or NULL where it would say NULL.
+Leaves to others: which calls mean them (`dialect/additions`). What DuckDB has alike under the same name is not here.
+"""
+
+from __future__ import annotations
+
+from ...gateway.user_catalog import KEPT, SEARCHED
+from ...parser.full_names import with_full_names
+from .contents import DATABASE
+from .layout import INFORMATION
+from .layout import SCHEMA as S
+from .lookups import quoted
+
+Macro = tuple[tuple[str, str], ...]
+"""The overloads of a macro: (parameters, expression)."""
+
+_NOTHING = "CAST(NULL AS VARCHAR)"
+_NO_OIDS = "unnest(CAST([] AS UINTEGER[]))"
+
+
+def _looked_up(column: str, table: str, condition: str) -> str:
+    return f"(SELECT any_value(duckraft_{column}) FROM {S}.look_{table} WHERE {condition})"
+
+
+def _definition(part: str = "0") -> str:
+    return _looked_up("definition", "definitions", f"duckraft_oid = the_oid AND duckraft_part = {part}")
+
+
+def _comment(condition: str) -> str:
+    return _looked_up("comment", "comments", f"duckraft_oid = the_oid AND {condition}")
+
+
+def _of_function(column: str) -> str:
+    return _looked_up(column, "functions", "duckraft_oid = the_oid")
+
+
+_PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
+_OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
+_SEARCHED = f"string_split(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))['{SEARCHED}'], ',')"
+_IN_PATH = f"list_position({_SEARCHED}, string_split(duckraft_other, '.')[1])"
+_IS_VISIBLE = (
+    f"CASE WHEN {_SEARCHED} IS NULL OR duckraft_space = 'pg_catalog' THEN duckraft_visible"
+    f" ELSE {_IN_PATH} IS NOT NULL END"
+)
+"""Whether the session's search path has the schema of a relation."""
+_IS_RELATION = (
+    f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_OF_DATABASE} ="
+    f" lower(duckraft_space || '.' || duckraft_plain) OR {_OF_DATABASE} = duckraft_other"
+    f" OR ({_IS_VISIBLE} AND {_PLAIN} = lower(duckraft_plain)))"
+)
+_RELATION = (
+    f"(SELECT arg_min(duckraft_oid, (coalesce({_IN_PATH}, 0), duckraft_oid)) FROM {S}.look_relations"
+    f" WHERE {_IS_RELATION})"
+)
+_BYTES = f"coalesce((SELECT min(duckraft_bytes) FROM {S}.look_relations WHERE {_IS_RELATION}), 0)"
+_TYPE = (
+    f"(SELECT min(duckraft_type) FROM {S}.look_type_spellings WHERE CAST(duckraft_type AS VARCHAR) ="
+    f" CAST(the_name AS VARCHAR)"
+    f" OR duckraft_spelling = regexp_replace({_PLAIN}, 'pg_catalog[.]| *[(][0-9, ]*[)]', '', 'g'))"
+)
+_NAMESPACE = (
+    f"(SELECT min(duckraft_oid) FROM {S}.look_namespaces WHERE CAST(duckraft_oid AS VARCHAR) ="
+    f" CAST(the_name AS VARCHAR) OR lower(duckraft_name) = {_PLAIN})"
+)
+_ROLE = (
+    f"(SELECT min(duckraft_oid) FROM {S}.look_roles WHERE CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR)"
+    f" OR lower(duckraft_name) = {_PLAIN})"
+)
+_MODIFIER = """
+    CASE WHEN starts_with(duckraft_shown, 'numeric')
+            THEN '(' || ((the_modifier - 4) >> 16) || ',' || ((the_modifier - 4) & 65535) || ')'
+        WHEN starts_with(duckraft_shown, 'character') THEN '(' || (the_modifier - 4) || ')'
+        WHEN regexp_matches(duckraft_shown, '^(time|bit)') THEN '(' || the_modifier || ')'
+        ELSE '' END
+"""
+_SHOWN_TYPE = f"""
+    CASE WHEN the_oid IS NULL THEN NULL WHEN the_oid = 0 THEN '-' ELSE coalesce((SELECT any_value(CASE
+        WHEN the_oid = 1042 AND coalesce(the_modifier, 0) = -1 THEN 'bpchar'
+        WHEN the_modifier >= 0
+            THEN regexp_replace(duckraft_shown, '^([a-z]+(?: varying)?)', '\\1' || {_MODIFIER})
+        ELSE duckraft_shown END)
+    FROM {S}.look_types WHERE duckraft_oid = the_oid), '???') END
+"""
+
+
+_MAY = (
+    f"CASE WHEN the_name IS NOT NULL THEN EXISTS (SELECT 1 FROM {S}.look_rights WHERE duckraft_relation = {_RELATION}"
+    " AND (duckraft_role IN (lower(CAST(the_user AS VARCHAR)), '*')"
+    " OR CAST(duckraft_role_oid AS VARCHAR) = CAST(the_user AS VARCHAR))"
+    " AND list_contains(regexp_split_to_array(upper(the_privilege), '\\s*,\\s*'), duckraft_privilege)) END"
+)
+
+
+_PRIVILEGES = (
+    "map {'r': 'SELECT', 'a': 'INSERT', 'w': 'UPDATE', 'd': 'DELETE', 'D': 'TRUNCATE', 'x': 'REFERENCES',"
+    " 't': 'TRIGGER', 'X': 'EXECUTE', 'U': 'USAGE', 'C': 'CREATE', 'c': 'CONNECT', 'T': 'TEMPORARY'}"
+)
+
+
+def _exploded(columns: str) -> str:
+    """A query for what an access list such as `['ann=r*w/bob']` says: a row for each role and right."""
+    whom, rights, by = (
+        f"regexp_extract(duckraft_item, '^(.*)=([^=/]*)/(.*)$', {part})" for part in (1, 2, 3)
+    )
+    return f"""
+        SELECT {columns} FROM (
+            SELECT {whom} AS duckraft_whom, {by} AS duckraft_by,
+                unnest(regexp_extract_all({rights}, '[A-Za-z][*]?')) AS duckraft_right
+            FROM (SELECT unnest(a) AS duckraft_item)) AS i
+        LEFT JOIN {S}.look_roles AS r ON r.duckraft_name = i.duckraft_whom
+        LEFT JOIN {S}.look_roles AS g ON g.duckraft_name = i.duckraft_by
+    """
+
+
+_EXPLODED = {
+    "grantor": "coalesce(g.duckraft_oid, 0)",
+    "grantee": "coalesce(r.duckraft_oid, 0)",
+    "privilege_type": f"{_PRIVILEGES}[i.duckraft_right[1]]",
+    "is_grantable": "len(i.duckraft_right) > 1",
+}
+"""The columns of `aclexplode`."""
+
+
+def _or_error(found: str, kind: str) -> str:
+    """The OID found, or PostgreSQL's error; NULL of NULL."""
+    return (
+        f"CASE WHEN the_name IS NULL THEN NULL WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+')"
+        f" THEN TRY_CAST(the_name AS UINTEGER) ELSE coalesce({found},"
+        f" CAST(error('{kind} \"' || CAST(the_name AS VARCHAR) || '\" does not exist') AS UINTEGER)) END"
+    )
+
+
+def _formatted(count: int) -> tuple[str, str]:
+    """The overload of PostgreSQL's format() for so many values."""
+    text = "regexp_split_to_array(the_text, '%[sIL]')[1]"
+    for number in range(1, count + 1):
+        value = f"coalesce(CAST(value_{number} AS VARCHAR), '')"
+        text += (
+            f" || CASE regexp_extract_all(the_text, '%([sIL])', 1)[{number}] WHEN 'I' THEN {quoted(value)}"
+            f" WHEN 'L' THEN chr(39) || replace({value}, chr(39), chr(39) || chr(39)) || chr(39)"
+            f" WHEN 's' THEN {value} ELSE '' END"
+            f" || coalesce(regexp_split_to_array(the_text, '%[sIL]')[{number + 1}], '')"
+        )
+    return ", ".join(["the_text", *(f"value_{number}" for number in range(1, count + 1))]), text
+
+
+_SETTING = (
+    "CASE WHEN contains(the_name, '.') THEN error('the name of a custom setting must be a constant here')"
+    f" ELSE {_looked_up('value', 'settings', 'duckraft_setting = lower(the_name)')} END"
+)
+
+PURE_MACROS = frozenset(
+    {"array_lower", "array_ndims", "array_remove", "array_upper", "quote_literal", "quote_nullable"}
+)
+"""Those whose value depends on their arguments alone."""
+
+MACROS: dict[str, Macro] = {
+    "version": (("", f"'PostgreSQL 15.0 (' || (SELECT duckraft_version FROM {S}.look_versions) || ')'"),),
+    "format_type": (("the_oid, the_modifier", _SHOWN_TYPE),),
+    "pg_get_userbyid": (
+        (
+            "the_oid",
+            f"coalesce({_looked_up('name', 'roles', 'duckraft_oid = the_oid')}, 'unknown (OID=' || the_oid || ')')",
+        ),
+    ),
+    "pg_get_expr": (("a, b", "a"), ("a, b, c", "a")),
+    "pg_get_indexdef": (
+        ("the_oid", _definition()),
+        ("the_oid, the_part, pretty", _definition("the_part")),
+    ),
+    "pg_get_constraintdef": (("the_oid", _definition()), ("the_oid, pretty", _definition())),
+    "pg_get_viewdef": (
+        (
+            "the_name",
+            _looked_up("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
+        ),
+        (
+            "the_name, pretty",
+            _looked_up("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
+        ),
+    ),
+    "pg_get_ruledef": (("the_oid", _definition()), ("the_oid, pretty", _definition())),
+    "pg_get_functiondef": (("the_oid", _of_function("definition")),),
+    "pg_get_function_arguments": (("the_oid", _of_function("arguments")),),
+    "pg_get_function_identity_arguments": (("the_oid", _of_function("arguments")),),
+    "pg_get_function_result": (("the_oid", _of_function("result")),),
+    "pg_get_function_sqlbody": (("the_oid", _NOTHING),),
+    "obj_description": (
+        ("the_oid", _comment("duckraft_part = 0")),
+        (
+            "the_oid, the_class",
+            _comment(
+                "duckraft_part = 0 AND duckraft_class = CASE CAST(the_class AS VARCHAR) WHEN 'pg_class' THEN 1259"
+                " WHEN 'pg_type' THEN 1247 WHEN 'pg_proc' THEN 1255 WHEN 'pg_namespace' THEN 2615"
+                " WHEN 'pg_constraint' THEN 2606 ELSE 0 END"
+            ),
+        ),
+    ),
+    "col_description": (
+        ("the_oid, the_column", _comment("duckraft_part = the_column AND duckraft_part > 0")),
+    ),
+    "pg_get_serial_sequence": (
+        (
+            "the_name, the_column",
+            _looked_up(
+                "sequence", "serials", f"duckraft_relation = {_RELATION} AND duckraft_column = the_column"
+            ),
+        ),
+    ),
+    "to_regclass": (("the_name", _RELATION),),
+    "to_regtype": (("the_name", _TYPE),),
+    "to_regnamespace": (("the_name", _NAMESPACE),),
+    "to_regrole": (("the_name", _ROLE),),
+    "regclass_oid": (("the_name", _or_error(_RELATION, "relation")),),
+    "regtype_oid": (("the_name", _or_error(_TYPE, "type")),),
+    "regnamespace_oid": (("the_name", _or_error(_NAMESPACE, "schema")),),
+    "regrole_oid": (("the_name", _or_error(_ROLE, "role")),),
+    "regclass_name": (
+        (
+            "the_name",
+            f"CASE WHEN CAST(the_name AS VARCHAR) = '0' THEN '-' ELSE coalesce((SELECT min(duckraft_shown)"
+            f" FROM {S}.look_relations WHERE {_IS_RELATION}), CAST(the_name AS VARCHAR)) END",
+        ),
+    ),
+    "regtype_name": (
+        (
+            "the_name",
+            f"CASE WHEN CAST(the_name AS VARCHAR) = '0' THEN '-' ELSE coalesce((SELECT any_value(duckraft_shown)"
+            f" FROM {S}.look_types WHERE duckraft_oid = {_TYPE}), CAST(the_name AS VARCHAR)) END",
+        ),
+    ),
+    "regnamespace_name": (
+        (
+            "the_name",
+            f"coalesce((SELECT any_value(duckraft_name) FROM {S}.look_namespaces WHERE duckraft_oid = {_NAMESPACE}),"
+            " CAST(the_name AS VARCHAR))",
+        ),
+    ),
+    "regrole_name": (
+        (
+            "the_name",
+            f"coalesce((SELECT any_value(duckraft_name) FROM {S}.look_roles WHERE duckraft_oid = {_ROLE}),"
+            " CAST(the_name AS VARCHAR))",
+        ),
+    ),
+    "regproc_name": (
+        (
+            "the_name",
+            f"coalesce((SELECT any_value(duckraft_plain) FROM {S}.look_functions WHERE CAST(duckraft_oid AS VARCHAR)"
+            " = CAST(the_name AS VARCHAR)), CAST(the_name AS VARCHAR))",
+        ),
+    ),
+    "regproc_oid": (
+        (
+            "the_name",
+            _or_error(
+                f"(SELECT min(duckraft_oid) FROM {S}.look_functions WHERE lower(duckraft_plain) = {_PLAIN})",
+                "function",
+            ),
+        ),
+    ),
+    "quote_ident": (("the_name", quoted("the_name")),),
+    "quote_literal": (
+        ("a", "chr(39) || replace(CAST(a AS VARCHAR), chr(39), chr(39) || chr(39)) || chr(39)"),
+    ),
+    "quote_nullable": (
+        (
+            "a",
+            "coalesce(chr(39) || replace(CAST(a AS VARCHAR), chr(39), chr(39) || chr(39)) || chr(39), 'NULL')",
+        ),
+    ),
+    "parse_ident": (
+        (
+            "the_name",
+            'list_transform(regexp_extract_all(the_name, \'"(?:[^"]|"")*"|[^."[:space:]]+\'), lambda the_part:'
+            " CASE WHEN starts_with(the_part, '\"') THEN replace(the_part[2:len(the_part) - 1], '\"\"', '\"')"
+            " ELSE lower(the_part) END)",
+        ),
+    ),
+    "bpchar": (("a", "CAST(a AS VARCHAR)"),),
+    "current_schemas": (
+        (
+            "the_home, the_implicit",
+            "CASE WHEN the_implicit THEN list_concat(['pg_catalog'], the_home) ELSE the_home END",
+        ),
+    ),
+    "current_schema": (("the_home", "the_home[1]"),),
+    "current_database": (("", f"{S}.database_name()"),),
+    "pg_table_size": (("the_name", _BYTES),),
+    "pg_relation_size": (("the_name", _BYTES), ("the_name, fork", _BYTES)),
+    "pg_total_relation_size": (("the_name", _BYTES),),
+    "pg_indexes_size": (("a", "CAST(0 AS BIGINT)"),),
+    "pg_database_size": (
+        ("a", f"(SELECT CAST(coalesce(sum(duckraft_bytes), 0) AS BIGINT) FROM {S}.look_relations)"),
+    ),
+    "pg_tablespace_size": (
+        ("a", f"(SELECT CAST(coalesce(sum(duckraft_bytes), 0) AS BIGINT) FROM {S}.look_relations)"),
+    ),
+    "pg_size_pretty": (
+        (
+            "the_size",
+            "CASE WHEN abs(the_size) < 10240 THEN CAST(the_size AS BIGINT) || ' bytes'"
+            " WHEN abs(the_size) < 10485247 THEN CAST(round(the_size / 1024.0) AS BIGINT) || ' kB'"
+            " WHEN abs(the_size) < 10736893952 THEN CAST(round(the_size / 1048576.0) AS BIGINT) || ' MB'"
+            " WHEN abs(the_size) < 10994579406848 THEN CAST(round(the_size / 1073741824.0) AS BIGINT) || ' GB'"
+            " ELSE CAST(round(the_size / 1099511627776.0) AS BIGINT) || ' TB' END",
+        ),
+    ),
+    "pg_encoding_to_char": (("a", "CASE a WHEN 6 THEN 'UTF8' WHEN 0 THEN 'SQL_ASCII' ELSE '' END"),),
+    "pg_char_to_encoding": (("a", "CASE lower(a) WHEN 'utf8' THEN 6 ELSE -1 END"),),
+    "getdatabaseencoding": (("", "'UTF8'"),),
+    "pg_client_encoding": (("", "'UTF8'"),),
+    "pg_is_other_temp_schema": (("a", "false"),),
+    "pg_my_temp_schema": (("", "CAST(0 AS UINTEGER)"),),
+    "pg_backend_pid": (("the_process", "the_process"),),
+    "pg_is_in_recovery": (("", "false"),),
+    "pg_is_wal_replay_paused": (("", "false"),),
+    "pg_relation_is_updatable": (
+        (
+            "the_name, triggers",
+            f"CASE WHEN {_looked_up('kind', 'relations', _IS_RELATION)} = 'r' THEN 28 ELSE 0 END",
+        ),
+    ),
+    "pg_column_is_updatable": (("a, b, c", f"{_looked_up('kind', 'relations', 'duckraft_oid = a')} = 'r'"),),
+    "pg_postmaster_start_time": (("", f"(SELECT duckraft_started FROM {S}.look_versions)"),),
+    "pg_conf_load_time": (("", f"(SELECT duckraft_started FROM {S}.look_versions)"),),
+    "pg_relation_is_publishable": (("a", "false"),),
+    "pg_get_multixact_members": (("a", _NOTHING),),
+    "pg_tablespace_location": (("a", "''"),),
+    "pg_stat_get_numscans": (("a", "CAST(0 AS BIGINT)"),),
+    "pg_partition_ancestors": (("a", _NO_OIDS),),
+    "pg_tablespace_databases": (("a", _NO_OIDS),),
+    "pg_blocking_pids": (("a", "CAST([] AS INTEGER[])"),),
+    "pg_options_to_table": (
+        ("a", "unnest(CAST([] AS STRUCT(option_name VARCHAR, option_value VARCHAR)[]))"),
+    ),
+    "aclexplode": (
+        (
+            "a",
+            "unnest(("
+            + _exploded(
+                f"list(struct_pack({', '.join(f'{name} := {value}' for name, value in _EXPLODED.items())}))"
+            )
+            + "))",
+        ),
+    ),
+    "oidvectortypes": (
+        (
+            "a",
+            "coalesce((SELECT string_agg(t.duckraft_shown, ', ' ORDER BY v.duckraft_place) FROM (SELECT unnest(a)"
+            " AS duckraft_type, unnest(range(len(a))) AS duckraft_place) AS v"
+            f" JOIN {S}.look_types AS t ON t.duckraft_oid = v.duckraft_type), '')",
+        ),
+    ),
+    "formatted": tuple(_formatted(count) for count in range(5)),
+    "array_upper": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN len(a) END"),),
+    "array_lower": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN 1 END"),),
+    "array_remove": (("a, b", "list_filter(a, lambda x: x IS DISTINCT FROM b)"),),
+    "array_ndims": (("a", "CASE WHEN len(a) > 0 THEN 1 END"),),
+    "vector_subscripts": (("a, b", "unnest(range(0, len(a)))"),),
+    "txid_current": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
+    "pg_current_xact_id": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
+    "setting": (("the_name", _SETTING), ("the_name, missing", _SETTING)),
+}
+"""By name."""
+
+_SEEN_BY_ALL = [
+    "operator",
+    "opclass",
+    "opfamily",
+    "collation",
+    "conversion",
+    "ts_config",
+    "ts_dict",
+    "ts_parser",
+    "ts_template",
+    "statistics_obj",
+]
+_SEEN_IN_PATH = {"type": "types", "function": "functions"}
+_OF_PRIVILEGES = [
+    "column",
+    "schema",
+    "database",
+    "function",
+    "sequence",
+    "language",
+    "tablespace",
+    "type",
+    "any_column",
+    "server",
+    "parameter",
+]
+RELATION_CHECKS = frozenset({"has_table_privilege", "has_any_column_privilege"})
+"""What is asked of a user, or without a first argument of whoever asks."""
+
+OF_HOME = frozenset({"current_schema", "current_schemas"})
+"""What takes a list of the schemas in which names without one are looked for before its other arguments."""
+
+_NULL_OF_SOME = [
+    "pg_get_triggerdef",
+    "pg_get_partkeydef",
+    "pg_get_statisticsobjdef",
+    "shobj_description",
+    "pg_get_partition_constraintdef",
+    "pg_describe_object",
+    "pg_get_statisticsobjdef_columns",
+    "pg_get_function_arg_default",
+    "pg_get_statisticsobjdef_expressions",
+    "pg_relation_filepath",
+    "pg_get_replica_identity_index",
+]
+_NULL_OF_NONE = [
+    "inet_server_addr",
+    "inet_server_port",
+    "inet_client_addr",
+    "inet_client_port",
+    "pg_last_wal_receive_lsn",
+    "pg_last_wal_replay_lsn",
+    "pg_current_wal_lsn",
+    "pg_last_xact_replay_timestamp",
+]
+
+MACROS |= {f"pg_{kind}_is_visible": (("a", "true"),) for kind in _SEEN_BY_ALL}
+MACROS["pg_table_is_visible"] = (
+    (
+        "the_oid",
+        f"coalesce((SELECT bool_or({_IS_VISIBLE}) FROM {S}.look_relations WHERE duckraft_oid = the_oid), false)",
+    ),
+)
+MACROS |= {
+    f"pg_{kind}_is_visible": (
+        ("the_oid", f"coalesce({_looked_up('visible', table, 'duckraft_oid = the_oid')}, false)"),
+    )
+    for kind, table in _SEEN_IN_PATH.items()
+}
+MACROS |= {
+    f"has_{kind}_privilege": (("a, b", "true"), ("a, b, c", "true"), ("a, b, c, d", "true"))
+    for kind in (*_OF_PRIVILEGES, "table", "foreign_data_wrapper")
+}
+MACROS |= dict.fromkeys(RELATION_CHECKS, (("the_user, the_name, the_privilege", _MAY),))
+MACROS |= {"has_column_privilege": (("the_user, the_name, the_column, the_privilege", _MAY),)}
+MACROS |= {"pg_has_role": (("a, b", "true"), ("a, b, c", "true"))}
+MACROS |= dict.fromkeys(_NULL_OF_SOME, (("a", _NOTHING), ("a, b", _NOTHING), ("a, b, c", _NOTHING)))
+MACROS |= dict.fromkeys(_NULL_OF_NONE, (("", _NOTHING),))
+
+TABLE_MACROS: dict[str, Macro] = {
+    "pg_partition_ancestors": (
+        ("a", "SELECT CAST(0 AS UINTEGER) AS relid, CAST(0 AS BIGINT) AS ordinality WHERE false"),
+    ),
+    "pg_partition_tree": (
+        (
+            "a",
+            "SELECT CAST(0 AS UINTEGER) AS relid, CAST(0 AS UINTEGER) AS parentrelid, true AS isleaf, 0 AS level"
+            " WHERE false",
+        ),
+    ),
+    "pg_options_to_table": (("a", "SELECT '' AS option_name, '' AS option_value WHERE false"),),
+    "aclexplode": (("a", _exploded(", ".join(f"{value} AS {name}" for name, value in _EXPLODED.items()))),),
+    "pg_get_keywords": (
+        (
+            "",
+            "SELECT keyword_name AS word, CASE keyword_category WHEN 'reserved' THEN 'R' WHEN 'unreserved' THEN 'U'"
+            " WHEN 'column_name' THEN 'C' ELSE 'T' END AS catcode, true AS barelabel, keyword_category AS catdesc,"
+            " '' AS baredesc FROM duckdb_keywords()",
+        ),
+    ),
+    "pg_show_all_settings": (("", f"FROM {S}.pg_settings"),),
+}
+"""Functions that stand in a FROM."""
+
+INFORMATION_MACROS: dict[str, Macro] = {
+    "_pg_expandarray": (
+        ("a", "unnest(list_transform(a, lambda x, i: struct_pack(x := x, n := CAST(i AS INTEGER))))"),
+    ),
+    "_pg_truetypid": (("a, b", "a.atttypid"),),
+    "_pg_truetypmod": (("a, b", "a.atttypmod"),),
+    "_pg_char_max_length": (("a, b", "CASE WHEN a IN (1042, 1043) AND b <> -1 THEN b - 4 END"),),
+    "_pg_numeric_precision": (
+        (
+            "a, b",
+            "CASE a WHEN 21 THEN 16 WHEN 23 THEN 32 WHEN 20 THEN 64 WHEN 700 THEN 24 WHEN 701 THEN 53"
+            " WHEN 1700 THEN CASE WHEN b = -1 THEN NULL ELSE ((b - 4) >> 16) & 65535 END END",
+        ),
+    ),
+    "_pg_numeric_scale": (
+        (
+            "a, b",
+            "CASE WHEN a IN (20, 21, 23) THEN 0 WHEN a = 1700 AND b <> -1 THEN (b - 4) & 65535 END",
+        ),
+    ),
+    "_pg_datetime_precision": (
+        ("a, b", "CASE WHEN a = 1082 THEN 0 WHEN a IN (1083, 1114, 1184, 1266, 1186) THEN 6 END"),
+    ),
+}
+"""What `information_schema` has beside its relations, which some clients use."""
+
+
+def statements() -> list[str]:
+    """The statements that make them all."""
+    return [
+        f"CREATE OR REPLACE MACRO {schema}.{name}"
+        + ", ".join(f"({parameters}) AS {table}{with_full_names(body)}" for parameters, body in overloads)
+        for schema, macros, table in (
+            (S, MACROS, ""),
+            (INFORMATION, INFORMATION_MACROS, ""),
+            (S, TABLE_MACROS, "TABLE "),
+        )
+        for name, overloads in macros.items()
+    ]

@@ -1,0 +1,280 @@
+"""Makes the relations of PostgreSQL's catalog and fills them from ours.
+
+They are ordinary tables in the gateway's memory. What follows from the database's definitions is filled anew when these
+have changed since; sizes, functions and sessions, when a statement mentions them.
+Promises: a statement sees the definitions that are in force when it begins. Safe for threads.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from dataclasses import field
+from weakref import WeakKeyDictionary
+
+from ...errors import ProgrammingError
+from ...gateway.column_sequences import column_sequences
+from ...gateway.gateway import Gateway
+from ...gateway.shards.declarations import local_constraints
+from ...gateway.user_catalog import HOMES
+from ...lazy import dataclass
+from ...parser.full_names import with_full_names
+from ...storage import duck
+from ...types import quote_string
+from . import activity, contents, databases, functions, information, roles, static
+from .layout import INFORMATION, SCHEMA, relations
+from .lookups import LOOKUPS
+
+_VIEWS = re.compile(
+    r"information_schema|pg_tables|pg_(?:mat)?views|pg_indexes|pg_sequences|pg_statio?_(?:user|all)_",
+    re.IGNORECASE,
+)
+_FUNCTIONS = re.compile(r"pg_proc|pg_aggregate|routine|parameters|pg_get_function|regproc", re.IGNORECASE)
+_BYTES = re.compile(r"_size\b", re.IGNORECASE)
+_COUNTS = re.compile(r"reltuples|relpages|n_live_tup|last_value|pg_sequences", re.IGNORECASE)
+_ACTIVITY = re.compile(r"pg_stat_(?:activity|ssl|database)|pg_locks|pg_prepared_xacts", re.IGNORECASE)
+
+
+@dataclass(slots=True)
+class _Shown:
+    """What a gateway's relations show: the version of the catalog that each part was filled from; -1 for none."""
+
+    definitions: int = -1
+    views: int = -1
+    functions: int = -1
+    databases: tuple[str, ...] = ()
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    """It is separate from the lock of the system tables, which an alert holds while it counts all tables' rows."""
+
+
+_shown: WeakKeyDictionary[duck.Connection, _Shown] = WeakKeyDictionary()
+"""By DuckDB instance: a restart leaves nothing."""
+
+
+def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
+    """See to it that what a statement may read is there and up to date. Raises errors.Error.
+
+    sql: as the client wrote it. session: the name of the client's session.
+    """
+    try:
+        _refresh(gateway, sql, session)
+    except ProgrammingError:  # DuckDB's lists miss a table that is renamed or dropped while they are made.
+        with gateway.write_lock:
+            _refresh(gateway, sql, session)
+
+
+def _refresh(gateway: Gateway, sql: str, session: str) -> None:
+    shown = _shown.setdefault(gateway.instance, _Shown())
+    with shown.lock:
+        version = gateway.catalog.version
+        measures = _BYTES.search(sql) is not None
+        resized = measures or _COUNTS.search(sql) is not None
+        lacks_views = (shown.views != version or resized) and _VIEWS.search(sql) is not None
+        lacks_functions = shown.functions != version and _FUNCTIONS.search(sql) is not None
+        is_active = _ACTIVITY.search(sql) is not None
+        names = databases.names(gateway)
+        is_shown = shown.definitions == version and shown.databases == names
+        if is_shown and not (resized or lacks_views or lacks_functions or is_active):
+            return
+        with gateway.estimating() as connection:
+            duck.execute(connection, "BEGIN")
+            if shown.definitions < 0:
+                _install(connection, gateway.name)
+            if shown.databases != names:
+                _put(connection, "source_databases", databases.table(names))
+                _fill(connection, databases.CONTENTS)
+            if shown.definitions != version:
+                _fill_definitions(connection, gateway, measures=measures)
+            elif resized:
+                _fill_sizes(connection, gateway, measures=measures)
+            if lacks_views:
+                _fill(connection, information.DEFINITIONS)
+            if lacks_functions:
+                _fill(connection, contents.FUNCTIONS)
+                _fill(connection, information.FUNCTIONS)
+            if is_active:
+                for name, rows in activity.tables(gateway, session, sql).items():
+                    _put(connection, name, rows)
+                _fill(connection, activity.CONTENTS)
+            if shown.definitions < 0:
+                for macro in functions.statements():
+                    duck.execute(connection, macro)
+            duck.execute(connection, "COMMIT")
+        shown.definitions, shown.databases = version, names
+        if lacks_views:
+            shown.views = version
+        if lacks_functions:
+            shown.functions = version
+
+
+def _install(connection: duck.Connection, database: str) -> None:
+    """Make everything, empty but for what never changes. database: its name."""
+    for schema in (SCHEMA, INFORMATION):
+        duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema}")
+    duck.execute(connection, f"CREATE OR REPLACE MACRO {contents.DATABASE} AS {quote_string(database)}")
+    for relation in relations().values():
+        duck.execute(connection, relation.create_sql())
+    for name, rows in static.tables().items():
+        _put(connection, name, rows)
+    _fill(connection, static.CONTENTS)
+
+
+def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
+    """What follows from the definitions: the version that it shows is the one that was in force when it began."""
+    _put(connection, "source_declared", _declared(gateway))
+    _put(connection, "source_materialized", _materialized(gateway))
+    _put(connection, "source_named", _named(gateway))
+    _put(connection, "source_foreign_keys", _foreign_keys(gateway))
+    _put(connection, "source_partial", _partial(gateway))
+    _put(connection, "source_numbered", _numbered(gateway))
+    _fill(connection, _sources(connection))
+    used, enums = (duck.rows(connection, query) for query in (contents.TYPES_USED, contents.ENUMS))
+    _put(connection, "source_types", static.types_of(used, enums))
+    _put(connection, "source_defaults", static.defaults(duck.rows(connection, contents.DEFAULTS)))
+    _put(connection, "source_index_parts", static.index_parts(duck.rows(connection, contents.INDEXES)))
+    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
+    for name, rows in roles.tables(gateway.catalog.access).items():
+        _put(connection, name, rows)
+    for filled in (roles.CONTENTS, contents.DEFINITIONS, LOOKUPS):
+        _fill(connection, filled)
+
+
+def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
+    """What changes although the definitions do not."""
+    sources = _sources(connection)
+    _fill(connection, {name: sources[name] for name in ("source_tables", "source_sequences")})
+    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
+    _fill(connection, {"pg_class": contents.DEFINITIONS["pg_class"]})
+    _fill(connection, {"look_relations": LOOKUPS["look_relations"]})
+
+
+def _sources(connection: duck.Connection) -> contents.Contents:
+    """Find the shard that describes each table, once for all lists, and return the queries of these."""
+    _fill(connection, {"source_homes": f"FROM {HOMES}"})
+    shards = duck.rows(connection, f"SELECT DISTINCT home FROM {SCHEMA}.source_homes")
+    return contents.sources(name for (name,) in shards)
+
+
+def _declared(gateway: Gateway) -> static.Columns:
+    """The declared types of columns, where DuckDB's say less."""
+    return static.columns(
+        "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR declared:VARCHAR",
+        [
+            (*table.key, column.name.lower(), column.declared)
+            for table in gateway.catalog.listed_tables()
+            for column in table.columns
+            if column.declared
+        ],
+    )
+
+
+def _materialized(gateway: Gateway) -> static.Columns:
+    """The tables and views that are materialized views."""
+    return static.columns(
+        "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
+        [
+            (*key, one.query, one.is_populated)
+            for key, one in gateway.catalog.options.items()
+            if one.query or one.is_incremental
+        ],
+    )
+
+
+def _numbered(gateway: Gateway) -> static.Columns:
+    """The columns that draw from a sequence of their table's own, and what pg_attribute says of each."""
+    owners = {sequence.owner for sequence in gateway.catalog.sequences}
+    return static.columns(
+        "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR sequence_schema:VARCHAR sequence_name:VARCHAR"
+        " identity:VARCHAR",
+        [
+            (
+                *table.key,
+                column.lower(),
+                *sequence.key,
+                {"ALWAYS": "a", "BY DEFAULT": "d"}.get(sequence.identity, ""),
+            )
+            for table in gateway.catalog.listed_tables()
+            if table.key in owners
+            for column, sequence in column_sequences(gateway, table).items()
+            if sequence.owner == table.key
+        ],
+    )
+
+
+def _named(gateway: Gateway) -> static.Columns:
+    """The names that users gave constraints, each with its number among those of a type, or among all."""
+    rows = []
+    for table in gateway.catalog.listed_tables():
+        names = {"CHECK" if table.has_bare_shards else "all": list(table.constraint_names)}
+        for key, declared in local_constraints(table):
+            names.setdefault(key.kind.value, []).append(key.name if declared.is_named else "")
+        for among, listed in names.items():
+            rows += [(*table.key, among, number, name) for number, name in enumerate(listed, 1) if name]
+    return static.columns(
+        "schema_name:VARCHAR table_name:VARCHAR among:VARCHAR number:BIGINT constraint_name:VARCHAR", rows
+    )
+
+
+def _foreign_keys(gateway: Gateway) -> static.Columns:
+    """What DuckDB does not know of the keys that duckraft keeps."""
+    return static.columns(
+        "schema_name:VARCHAR table_name:VARCHAR constraint_name:VARCHAR deferrable:BOOLEAN deferred:BOOLEAN"
+        " on_delete:VARCHAR on_update:VARCHAR",
+        [
+            (*table.key, key.name, key.deferrable, key.deferred, key.on_delete, key.on_update)
+            for table in gateway.catalog.listed_tables()
+            for key in table.foreign_keys
+        ]
+        + [
+            (*table.key, key.name, key.deferrable, key.deferred, None, None)
+            for table in gateway.catalog.listed_tables()
+            for key in table.declared_global_keys
+        ],
+    )
+
+
+def _partial(gateway: Gateway) -> static.Columns:
+    """The conditions of the unique indexes that have one."""
+    return static.columns(
+        "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
+        [
+            (table.key[0], key.name.lower(), key.condition)
+            for table in gateway.catalog.listed_tables()
+            for key in table.unique_keys
+            if key.condition
+        ],
+    )
+
+
+def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
+    """About how many bytes the rows of each table take. measures: whether that is worth a query for each."""
+    size_of = gateway.statistics.bytes_of if measures else gateway.statistics.rough_bytes
+    query = f"SELECT table_oid, schema_name, table_name, estimated_size FROM {SCHEMA}.source_tables"
+    sizes = {
+        oid: size_of(table, rows)
+        for oid, schema, name, rows in duck.rows(connection, query)
+        if (table := gateway.catalog.table(schema, name)) is not None
+    }
+    return {"table_oid": ("UINTEGER", list(sizes)), "bytes": ("BIGINT", list(sizes.values()))}
+
+
+def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
+    """Make the tables anew with the rows that the queries give."""
+    known = relations()
+    for name, query in queries.items():
+        relation = known.get(name)
+        if relation is None:
+            duck.execute(
+                connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS {with_full_names(str(query))}"
+            )
+            continue
+        duck.execute(connection, relation.create_sql())
+        for part in (query,) if isinstance(query, str) else query:
+            duck.execute(connection, f"INSERT INTO {relation.place} BY NAME {with_full_names(part)}")
+
+
+def _put(connection: duck.Connection, name: str, columns: static.Columns) -> None:
+    """Make a table of ours with these columns: for each, its type and its values."""
+    listed = ", ".join(f"unnest(CAST(? AS {kind}[])) AS {column}" for column, (kind, _) in columns.items())
+    values = [list(values) for _, values in columns.values()]
+    duck.execute(connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS SELECT {listed}", values)

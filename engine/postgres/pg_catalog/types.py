@@ -1,0 +1,254 @@
+"""Which type of PostgreSQL a value of a DuckDB type is to a client, and the other way round for parameters.
+
+Promises: every DuckDB type has one; what PostgreSQL has no type for goes as text or as JSON, never as something that
+looks like another value.
+Leaves to others: the bytes of values (`duckraft.proxy.postgres.values`), pg_type and its relatives (`static.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import lru_cache
+
+from ...lazy import dataclass
+from ...parser.declared_types import DECIMALS, DIGITS
+from ...types import Column, quote_string
+
+
+@dataclass(frozen=True, slots=True)
+class PgType:
+    """A type of PostgreSQL.
+
+    array_oid: of the type of its arrays, 0 for one without. length: bytes of a value, -1 if that varies. category: as
+    in pg_type.typcategory. element: OID of an array's elements, 0 for what is no array.
+    """
+
+    oid: int
+    name: str
+    array_oid: int
+    length: int
+    category: str
+    element: int = 0
+
+
+BOOL, BYTEA, CHAR, NAME, INT8, INT2, INT4, TEXT, OID = 16, 17, 18, 19, 20, 21, 23, 25, 26
+INT2VECTOR, OIDVECTOR, TID = 22, 30, 27
+JSON, FLOAT4, FLOAT8, BPCHAR, VARCHAR = 114, 700, 701, 1042, 1043
+DATE, TIME, TIMESTAMP, TIMESTAMPTZ, INTERVAL, TIMETZ = 1082, 1083, 1114, 1184, 1186, 1266
+BIT, VARBIT, NUMERIC, UUID, JSONB = 1560, 1562, 1700, 2950, 3802
+
+_SCALARS = (
+    PgType(BOOL, "bool", 1000, 1, "B"),
+    PgType(BYTEA, "bytea", 1001, -1, "U"),
+    PgType(CHAR, "char", 1002, 1, "Z"),
+    PgType(NAME, "name", 1003, 64, "S"),
+    PgType(INT8, "int8", 1016, 8, "N"),
+    PgType(INT2, "int2", 1005, 2, "N"),
+    PgType(INT4, "int4", 1007, 4, "N"),
+    PgType(TEXT, "text", 1009, -1, "S"),
+    PgType(OID, "oid", 1028, 4, "N"),
+    PgType(TID, "tid", 1010, 6, "U"),
+    PgType(JSON, "json", 199, -1, "U"),
+    PgType(FLOAT4, "float4", 1021, 4, "N"),
+    PgType(FLOAT8, "float8", 1022, 8, "N"),
+    PgType(BPCHAR, "bpchar", 1014, -1, "S"),
+    PgType(VARCHAR, "varchar", 1015, -1, "S"),
+    PgType(DATE, "date", 1182, 4, "D"),
+    PgType(TIME, "time", 1183, 8, "D"),
+    PgType(TIMESTAMP, "timestamp", 1115, 8, "D"),
+    PgType(TIMESTAMPTZ, "timestamptz", 1185, 8, "D"),
+    PgType(INTERVAL, "interval", 1187, 16, "T"),
+    PgType(TIMETZ, "timetz", 1270, 12, "D"),
+    PgType(BIT, "bit", 1561, -1, "V"),
+    PgType(VARBIT, "varbit", 1563, -1, "V"),
+    PgType(NUMERIC, "numeric", 1231, -1, "N"),
+    PgType(UUID, "uuid", 2951, 16, "U"),
+    PgType(JSONB, "jsonb", 3807, -1, "U"),
+)
+_VECTORS = (PgType(INT2VECTOR, "int2vector", 1006, -1, "A"), PgType(OIDVECTOR, "oidvector", 1013, -1, "A"))
+_ARRAYS = tuple(PgType(one.array_oid, f"_{one.name}", 0, -1, "A", one.oid) for one in _SCALARS)
+_BY_OID = {one.oid: one for one in _SCALARS + _ARRAYS + _VECTORS}
+
+_OF_DUCKDB = {
+    "BOOLEAN": BOOL,
+    "TINYINT": INT2,
+    "UTINYINT": INT2,
+    "SMALLINT": INT2,
+    "USMALLINT": INT4,
+    "INTEGER": INT4,
+    "UINTEGER": INT8,
+    "BIGINT": INT8,
+    "UBIGINT": NUMERIC,
+    "HUGEINT": NUMERIC,
+    "UHUGEINT": NUMERIC,
+    "BIGNUM": NUMERIC,
+    "DECIMAL": NUMERIC,
+    "FLOAT": FLOAT4,
+    "DOUBLE": FLOAT8,
+    "BLOB": BYTEA,
+    "GEOMETRY": BYTEA,
+    "BIT": VARBIT,
+    "UUID": UUID,
+    "JSON": JSON,
+    "VARIANT": JSON,
+    "DATE": DATE,
+    "TIME": TIME,
+    "TIME_NS": TIME,
+    "TIME WITH TIME ZONE": TIMETZ,
+    "TIMESTAMP": TIMESTAMP,
+    "TIMESTAMP_S": TIMESTAMP,
+    "TIMESTAMP_MS": TIMESTAMP,
+    "TIMESTAMP_NS": TIMESTAMP,
+    "TIMESTAMP WITH TIME ZONE": TIMESTAMPTZ,
+    "TIMESTAMPTZ_NS": TIMESTAMPTZ,
+    "INTERVAL": INTERVAL,
+}
+"""Types that are not here, such as VARCHAR and ENUM, are text; the nested ones are JSON."""
+
+CATALOG_CHAR = "ENUM('', " + ", ".join(quote_string(chr(code)) for code in range(32, 127)) + ")"
+"""The type of the letters in the relations of `pg_catalog`, which no user has: there it is PostgreSQL's "char"."""
+_OF_DUCKDB |= {
+    CATALOG_CHAR: CHAR,
+    "JSONB": JSONB,
+    "OID": OID,
+    "INT2VECTOR": INT2VECTOR,
+    "OIDVECTOR": OIDVECTOR,
+}
+
+_OF_DUCKDB["STRUCT(ctid_block UINTEGER, ctid_offset USMALLINT)"] = TID
+"""See `dialect/additions/ctids.py`."""
+
+_IN_CATALOG = {
+    "UINTEGER": "OID",
+    "UINTEGER[]": "OID[]",
+    "USMALLINT[]": "INT2VECTOR",
+    "UBIGINT[]": "OIDVECTOR",
+}
+
+_NESTED = ("STRUCT", "MAP", "UNION", "VARIANT")
+
+_TO_DUCKDB = {
+    BOOL: "BOOLEAN",
+    BYTEA: "BLOB",
+    CHAR: "VARCHAR",
+    NAME: "VARCHAR",
+    INT8: "BIGINT",
+    INT2: "SMALLINT",
+    INT4: "INTEGER",
+    TEXT: "VARCHAR",
+    OID: "BIGINT",
+    TID: "VARCHAR",
+    JSON: "JSON",
+    FLOAT4: "FLOAT",
+    FLOAT8: "DOUBLE",
+    BPCHAR: "VARCHAR",
+    VARCHAR: "VARCHAR",
+    DATE: "DATE",
+    TIME: "TIME",
+    TIMESTAMP: "TIMESTAMP",
+    TIMESTAMPTZ: "TIMESTAMP WITH TIME ZONE",
+    INTERVAL: "INTERVAL",
+    TIMETZ: "TIME WITH TIME ZONE",
+    BIT: "BIT",
+    VARBIT: "BIT",
+    NUMERIC: "DECIMAL(38,10)",
+    UUID: "UUID",
+    JSONB: "JSON",
+}
+
+_BY_NAME = {one.name: one for one in _SCALARS}
+_DECLARED = re.compile(rf"({'|'.join(_BY_NAME)})(?:\(([\d,]+)\))?(\[\])?")
+_DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)(?:\[\d*\])*$")
+_LAST_DIMENSION = re.compile(r"^(.*)\[(\d*)\]$", re.DOTALL)
+
+
+@lru_cache(maxsize=4096)
+def pg_type(duckdb_type: str) -> PgType:
+    """What values of a DuckDB type are to a client. duckdb_type: as DESCRIBE prints it.
+
+    A list of scalars is an array, a fixed ARRAY of whatever depth too. Lists of lists need not be rectangular as
+    PostgreSQL's arrays are: they are JSON, as structs, maps and unions are.
+    """
+    element, dimensions = array_of(duckdb_type)
+    scalar = _BY_OID[_scalar_oid(element)]
+    if not dimensions:
+        return scalar
+    if scalar.oid == JSON and element != "JSON":
+        return scalar
+    if len(dimensions) > 1 and None in dimensions:
+        return _BY_OID[JSON]
+    return _BY_OID[scalar.array_oid]
+
+
+@lru_cache(maxsize=4096)
+def told_type(told: str) -> tuple[PgType, int]:
+    """What a column's type is to a client, with its modifier, which has the length and the like; -1 for none.
+
+    told: DuckDB's type, or the declared one, as `duckraft.engine.parser.declared_types` writes it.
+    """
+    found = _DECLARED.fullmatch(told)
+    if found is None:
+        return pg_type(told), _numeric_modifier(told)
+    scalar = _BY_NAME[found[1]]
+    numbers = tuple(map(int, found[2].split(","))) if found[2] else ()
+    modifier = -1 if not numbers else numbers[0] + (4 if scalar.oid in (BPCHAR, VARCHAR) else 0)
+    return (_BY_OID[scalar.array_oid] if found[3] else scalar), modifier
+
+
+def _numeric_modifier(duckdb_type: str) -> int:
+    """That of a DECIMAL has its width and scale; -1 for every other type."""
+    found = _DECIMAL.match(duckdb_type)
+    return -1 if found is None else (int(found[1]) << 16 | int(found[2])) + 4
+
+
+def is_unbounded(duckdb_type: str) -> bool:
+    """Whether a type is what stands for a NUMERIC without a precision, or came of computing with such."""
+    found = _DECIMAL.fullmatch(duckdb_type)
+    return found is not None and int(found[1]) == DIGITS and int(found[2]) >= DECIMALS
+
+
+def array_of(duckdb_type: str) -> tuple[str, tuple[int | None, ...]]:
+    """The element type of nested lists and arrays, and how long each dimension is, from the outermost; None: a list."""
+    dimensions: list[int | None] = []
+    while (found := _LAST_DIMENSION.match(duckdb_type)) is not None:
+        duckdb_type = found[1]
+        dimensions.append(int(found[2]) if found[2] else None)
+    return duckdb_type, tuple(dimensions)
+
+
+def by_oid(oid: int) -> PgType | None:
+    """The type with this OID, if values of it can be sent or received."""
+    return _BY_OID.get(oid)
+
+
+def in_catalog(duckdb_type: str) -> str:
+    """The name of a type as `pg_type` takes it, for what a statement about `pg_catalog` gives or takes.
+
+    There the OIDs are UINTEGER, and vectors lists of other unsigned types, which in the user's tables are numbers.
+    """
+    return _IN_CATALOG.get(duckdb_type, duckdb_type)
+
+
+def as_in_catalog(columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Columns of such a statement's rows, with their types so."""
+    return tuple(replace(column, type=in_catalog(column.type)) for column in columns)
+
+
+def duckdb_type(oid: int) -> str | None:
+    """The DuckDB type that a parameter of this type has; None for one that is not known here."""
+    known = _BY_OID.get(oid)
+    if known is None:
+        return None
+    if known in _VECTORS:
+        return "VARCHAR"
+    return f"{_TO_DUCKDB[known.element]}[]" if known.element else _TO_DUCKDB[oid]
+
+
+def _scalar_oid(kind: str) -> int:
+    known = _OF_DUCKDB.get(kind)
+    if known is not None:
+        return known
+    word = kind.partition("(")[0]
+    return JSON if word in _NESTED else _OF_DUCKDB.get(word, TEXT)

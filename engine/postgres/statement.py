@@ -1,0 +1,38 @@
+"""What a statement of PostgreSQL that the engine lacks looks like to whoever runs it."""
+
+from __future__ import annotations
+
+from ..errors import ProgrammingError
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..types import Column, Parameters
+
+
+class Statement:
+    """One statement, ready to run, any number of times.
+
+    query: a text for the engine whose parameters are the statement's; empty if it takes none.
+    """
+
+    query = ""
+    kind = StatementKind.SETTING
+    """What it counts as, for those that look after transactions."""
+
+    @property
+    def source(self) -> str:
+        """The text that gives its rows, as DuckDB understands it; empty if there is none."""
+        return ""
+
+    def describe(self) -> tuple[Column, ...]:
+        """The columns of its rows; empty for a statement without rows. Raises errors.Error."""
+        return ()
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Run it. Raises errors.Error."""
+        raise NotImplementedError
+
+
+def refuse_parameters(parameters: Parameters) -> None:
+    """Raise ProgrammingError if there are any."""
+    if parameters:
+        raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")

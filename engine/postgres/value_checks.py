@@ -1,0 +1,425 @@
+"""What an INSERT, UPDATE or MERGE writes into columns that take less than DuckDB would say.
+
+A literal is checked when the statement is prepared, a parameter when it has a value, and a computed value by DuckDB,
+for which the statement gets a guard around it. A literal such as 1E+20 for a column of numbers with decimals is written
+out: DuckDB has floating-point numbers for it, and would store their digits.
+Promises: a statement costs a few microseconds more if its table has such a column and it is a plain list of values that
+fit, and nothing if the table has none.
+Leaves to others: what the columns take (`column_bounds.py`), COPY (`proxy/postgres/statements/copy_columns.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import field
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any
+
+from ..catalog.model import Table
+from ..commands.describe import parameter_count
+from ..errors import Error
+from ..lazy import dataclass
+from ..parser.classify import StatementKind, classify
+from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of, numeric_for
+from ..parser.dml import parse_change
+from ..parser.explain import parse_explain
+from ..parser.insert import InsertParts, parse_insert
+from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.names import folded, name_at
+from ..parser.reader import Piece, Reader, assignments
+from ..parser.writable_ctes import changes_within
+from ..session import Session
+from ..storage import duck
+from ..types import Column, quote_identifier, quote_string
+from .column_bounds import Bound, bound_of, named
+from .dialect.edits import Edit, edited
+
+if TYPE_CHECKING:
+    from duckraft.proxy.postgres.state import ClientState
+
+_REMEMBERED_TEXTS, _LONG = 256, 16_384
+_WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
+_NAME = r'(?:"(?:[^"]|"")+"|\w+)'
+_TARGET = re.compile(
+    rf"\s*(?:insert\s+into|update|merge\s+into)\s+({_NAME}(?:\s*\.\s*{_NAME})*)", re.IGNORECASE
+)
+_VALUES = re.compile(r"\)\s*values\b|\bvalues\s*\(", re.IGNORECASE)
+_UNCERTAIN = re.compile(r"[$*/|:]|[a-z_\"]\s*\(|\d{20}|[.]\d{11}|\d+e|'nan|'[+-]?inf", re.IGNORECASE)
+"""What a list of values has if any of them may have too many digits, or is more than a literal."""
+_DECIMAL = re.compile(r"DECIMAL\(\d+,(\d+)\)")
+_CAST_PARAMETER = re.compile(rf"([$](\d+)(?:::| AS )){re.escape(NUMERIC)}")
+_WHOLE = frozenset(
+    {"TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT"}
+)
+_HARMLESS = frozenset("+-()., ")
+_EXPONENT = re.compile(r"[\d.]e[+-]?\d", re.IGNORECASE)
+_WITH_EXPONENT = re.compile(r"[\d.]+e[+-]?\d+", re.IGNORECASE)
+_OF_ARRAYS = frozenset({"ARRAY", "NULL", "[", "]", ",", "-", "+"})
+
+
+@dataclass(slots=True)
+class Written:
+    """text: of the statement, with guards. parameters: (number from 0, what the column takes to which it goes).
+
+    is_guarded: whether the text is another one than the client's, so that no position in it says anything.
+    """
+
+    text: str
+    is_guarded: bool
+    parameters: list[tuple[int, Bound]] = field(default_factory=list)
+
+    def fits(self, values: Sequence[Any]) -> bool:
+        """Returns whether all parameters fit, as in `Bound.fits`. If not, the statement needs `guards_all`."""
+        for number, bound in self.parameters:
+            if number < len(values) and values[number] is not None and not bound.fits(values[number]):
+                return False
+        return True
+
+    def told(self, error: Error) -> Error:
+        """The error of the statement as the client is told of it."""
+        if self.is_guarded:
+            error.position = None
+        return named(error)
+
+
+class KnownTexts:
+    """What was found in the texts of one client, which prepares the same ones again and again."""
+
+    def __init__(self) -> None:
+        self._version: tuple[object, ...] = ()
+        self._found: dict[str, Written] = {}
+
+    def written(
+        self, state: ClientState, sql: str, kind: StatementKind, *, guards_all: bool = False
+    ) -> Written | None:
+        """As the function of this name, which is asked again when definitions or `round_numeric` have changed."""
+        if kind not in _WRITES and not _nested_writes(sql, kind):
+            return None
+        session, rounds = state.session, state.rounds_numeric
+        if guards_all:
+            return written(session, sql, kind, rounds=rounds, guards_all=True)
+        gateway = session.context.gateway
+        version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
+        if self._version != version or len(self._found) >= _REMEMBERED_TEXTS:
+            self._version, self._found = version, {}
+        if sql in self._found:
+            return self._found[sql]
+        found = written(session, sql, kind, rounds=rounds)
+        if found is not None and len(sql) < _LONG:
+            self._found[sql] = found
+        return found
+
+
+def written(
+    session: Session, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
+) -> Written | None:
+    """What a statement writes into such columns; None if that is nothing that must be looked at.
+
+    rounds: as in `bound_of`. guards_all: parameters get guards too, instead of being checked by `Written.fits`.
+    Raises DataError for a literal that would lose something.
+    """
+    guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
+    text, parameters = sql, []
+    for start, end in reversed(_nested_writes(sql, kind)):
+        inner = sql[start:end]
+        if found := written(session, inner, classify(inner).kind, rounds=rounds, guards_all=guards_all):
+            text = text[:start] + found.text + text[end:]
+            parameters += found.parameters
+    if kind in _WRITES and (found := _of_write(session, text, kind, rounds=rounds, guards_all=guards_all)):
+        return Written(found.text, found.text != sql, parameters + found.parameters)
+    return Written(text, text != sql, parameters) if parameters or text != sql else None
+
+
+def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
+    """Returns the spans of the statements that may write inside a PREPARE, an EXPLAIN ANALYZE or a WITH."""
+    if kind is StatementKind.PREPARED:
+        reader = Reader(sql)
+        body = reader.piece(3, reader.end) if reader.word(0) == "PREPARE" else None
+        return [] if body is None or body.offset is None else [(body.offset, len(sql))]
+    if kind is StatementKind.EXPLAIN:
+        explain = parse_explain(sql)
+        return [(explain.body_start, len(sql))] if explain.analyze else []
+    may_have_with = kind in _WRITES or kind in (StatementKind.ROW_LOCKS, StatementKind.DELETE)
+    return [(one.start, one.end) for one in changes_within(sql) if one.is_at_top] if may_have_with else []
+
+
+def _of_write(
+    session: Session, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
+) -> Written | None:
+    target = _target(session, sql)
+    if target is None:
+        return None
+    bounds = {
+        folded(one.name): bound
+        for one in target.columns
+        if one.declared and (bound := bound_of(one, rounds=rounds))
+    }
+    if bounds and kind is StatementKind.UPDATE:  # It has to name the columns that it changes.
+        text = folded(sql)
+        bounds = {name: bound for name, bound in bounds.items() if name in text or '"' in name}
+    has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
+    if not has_exponents and (not bounds or _is_plain(sql, bounds)):
+        return None
+    return _Writing(session, sql, target, bounds, guards_all=guards_all).result(kind)
+
+
+@dataclass(frozen=True, slots=True)
+class _Target:
+    """The table that is written to. table: that of the catalog; None for a temporary one."""
+
+    name: str
+    columns: tuple[Column, ...]
+    table: Table | None
+
+
+def _target(session: Session, sql: str) -> _Target | None:
+    found = _TARGET.match(sql)
+    if found is not None:
+        named_at = name_at(significant(found[1]), 0)
+        name = None if named_at is None else named_at[0]
+    else:
+        parts = parse_insert(sql) or parse_change(sql)  # It begins with a WITH.
+        name = None if parts is None else parts.name if isinstance(parts, InsertParts) else parts.target
+    if name is None:
+        return None
+    context = session.context
+    if len(name) == 1 and name[0].lower() in context.temporaries:
+        return None if _is_plain(sql, {}) else _temporary(context.connections.gateway, name[0])
+    table = context.gateway.find_listed(name)
+    if table is None:  # Another node of the cluster may have made it just now.
+        session.catch_up()
+        table = context.gateway.find_listed(name)
+    return None if table is None else _Target(table.name, table.columns, table)
+
+
+def _temporary(connection: duck.Connection, name: str) -> _Target:
+    """Of a temporary table nobody keeps what was declared, but a NUMERIC without a precision is known by its type."""
+    described = duck.rows(connection, f"DESCRIBE temp.{quote_identifier(name)}")
+    columns = (
+        Column(str(row[0]), str(row[1]), "numeric" if str(row[1]) == NUMERIC else "") for row in described
+    )
+    return _Target(name, tuple(columns), None)
+
+
+def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
+    """Whether it is an INSERT of literals none of which can be too long."""
+    values = _VALUES.search(sql)
+    if values is None or _UNCERTAIN.search(sql, values.end()) is not None:
+        return False
+    shortest = min((bound.length for bound in bounds.values() if bound.length), default=0)
+    too_long = rf"'(?:[^']|''){{{shortest + 1}}}|[-\d.]{{{shortest + 1}}}"
+    return not shortest or re.search(too_long, sql) is None
+
+
+def with_digits(text: str, values: Sequence[Any] | None) -> str:
+    """The text, in which numbers that were declared NUMERIC, and may be anything there, keep all of their digits.
+
+    Raises DataError for one that has more than there are.
+    """
+    if not values or NUMERIC not in text:
+        return text
+
+    def fitting(found: re.Match[str]) -> str:
+        value = values[int(found[2]) - 1]
+        return found[1] + (numeric_for(str(value)) if isinstance(value, Decimal) else NUMERIC)
+
+    return _CAST_PARAMETER.sub(fitting, text)
+
+
+class _Writing:
+    """One statement, while it is looked at."""
+
+    def __init__(
+        self, session: Session, sql: str, target: _Target, bounds: dict[str, Bound], *, guards_all: bool
+    ) -> None:
+        self._guards_all = guards_all
+        self._session = session
+        self._sql = sql
+        self._target = target
+        self._bounds = bounds
+        self._decimals = frozenset(folded(one.name) for one in target.columns if _is_decimal(one))
+        self._edits: list[Edit] = []
+        self._parameters: list[tuple[int, Bound]] = []
+        self._known: frozenset[str] = frozenset()
+        """Folded names that mean numbers with few decimals, or the table that has them."""
+
+    def result(self, kind: StatementKind) -> Written:
+        """What is found in it."""
+        if kind is StatementKind.INSERT:
+            parts = parse_insert(self._sql)
+            if parts is not None:
+                self._insert(parts)
+        elif (change := parse_change(self._sql)) is not None:
+            if change.source is None:
+                self._know()
+            for clause in change.clauses:
+                self._assign(clause.columns or self._all_columns(len(clause.values)), clause.values)
+        is_guarded = bool(self._edits)
+        return Written(
+            edited(self._sql, self._edits) if is_guarded else self._sql, is_guarded, self._parameters
+        )
+
+    def _insert(self, parts: InsertParts) -> None:
+        body = Reader(parts.body)
+        start = 2 if parts.by_name or body.word(0) == "BY" else 0
+        if parts.columns is not None:
+            start = (body.closing(start) or 0) + 1
+        if body.word(start) == "VALUES":
+            for first, last in body.listed(start + 1, body.end):
+                values = [body.value(*span) for span in body.listed(first + 1, last - 1)]
+                self._assign(parts.columns or self._all_columns(len(values)), values, parts.body_start)
+        elif not parts.is_values:
+            self._select(parts, body.lexemes[start].start)
+        self._know()
+        tail = Reader(parts.tail)
+        do = tail.find(0, "DO")
+        if do is not None and tail.word(do + 1) == "UPDATE":
+            end = tail.find(do, "WHERE", "RETURNING")
+            assigned = assignments(tail, do + 3, tail.end if end is None else end)
+            if assigned is not None:
+                self._assign(*assigned, self._sql.rindex(parts.tail))
+
+    def _select(self, parts: InsertParts, start: int) -> None:
+        """An INSERT of a query: its columns are guarded whose types can have more than the table's."""
+        try:
+            described = self._session.describe(parts.query, [None] * parameter_count(parts.query))
+        except Error:
+            return  # It is told when it runs.
+        found = described.columns or ()
+        listed = tuple(column.name for column in found) if parts.by_name else parts.columns
+        names = listed or self._all_columns(len(found))
+        if len(names) != len(found):
+            return
+        values: list[str] = []
+        is_guarded = False
+        for number, (name, column) in enumerate(zip(names, found, strict=True)):
+            value = f"source.c{number}"
+            bound = self._bounds.get(folded(name))
+            if bound is not None and not _fits(bound, column.type):
+                value, is_guarded = bound.guarded(value), True
+            values.append(f"{value} AS {quote_identifier(column.name)}")
+        if is_guarded:
+            inner = ", ".join(f"c{number}" for number in range(len(found)))
+            place = parts.body_start + start
+            end = parts.body_start + len(parts.body)
+            self._edits.append(Edit(place, place, f"SELECT {', '.join(values)} FROM ("))
+            self._edits.append(Edit(end, end, f"\n) AS source({inner})", closes=True))
+
+    def _assign(self, names: Sequence[str], values: Sequence[Piece | None], offset: int = 0) -> None:
+        for name, value in zip(names, values, strict=False):
+            if value is None or value.offset is None:
+                continue
+            bound = self._bounds.get(folded(name))
+            if bound is not None:
+                self._one(bound, value.text, value.offset + offset)
+            if folded(name) in self._decimals and _EXPONENT.search(value.text) is not None:
+                self._write_out(value.text, value.offset + offset)
+
+    def _write_out(self, text: str, start: int) -> None:
+        """A number with an exponent, or an array of such, with all of its digits."""
+        lexemes = significant(text)
+        if all(lexeme.kind is Kind.NUMBER or lexeme.text.upper() in _OF_ARRAYS for lexeme in lexemes):
+            for lexeme in lexemes:
+                if _WITH_EXPONENT.fullmatch(lexeme.text) and sum(digits_of(Decimal(lexeme.text))) <= DIGITS:
+                    digits = format(Decimal(lexeme.text), "f")
+                    self._edits.append(Edit(start + lexeme.start, start + lexeme.end, digits))
+
+    def _one(self, bound: Bound, text: str, start: int) -> None:
+        """A value for such a column."""
+        lexemes = significant(text)
+        if not self._is_checked(bound, text, lexemes, start):
+            self._edits.append(Edit(start, start + len(text), bound.guarded(text)))
+
+    def _is_checked(self, bound: Bound, text: str, lexemes: list[Lexeme], start: int) -> bool:
+        """Checks a value or notes its parameters, if that is possible. Returns False if it needs a guard."""
+        if self._guards_all and any(lexeme.kind is Kind.PARAMETER for lexeme in lexemes):
+            return False
+        if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
+            return self._elements_fit(bound, lexemes)
+        sign = lexemes[0].text if lexemes[0].text in ("-", "+") else ""
+        value, behind = lexemes[len(sign)], lexemes[len(sign) + 1 :]
+        if behind and (behind[0].text != "::" or _symbols(behind[1:])):
+            return self._is_harmless(bound, lexemes)
+        if any(lexeme.text == "(" for lexeme in behind) and not text.endswith(NUMERIC):
+            return _is_cut_by(behind, bound)
+        if value.kind is Kind.PARAMETER and value.text[1:].isdecimal():
+            self._parameters.append((int(value.text[1:]) - 1, bound))
+        elif value.kind is Kind.NUMBER:
+            return bound.fits(sign + value.text)
+        elif value.kind is Kind.STRING and value.text[0] == "'":
+            if not bound.fits(literal := value.text[1:-1].replace("''", "'")):
+                cut = quote_string(literal[: bound.length])  # A literal key still selects its shard.
+                self._edits.append(Edit(start + value.start, start + value.end, cut))
+        else:
+            return value.upper in ("NULL", "DEFAULT") or self._is_harmless(bound, lexemes)
+        return True
+
+    def _elements_fit(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
+        """Checks the elements of an array of literals. Returns False if the array needs a guard."""
+        end = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "::"), len(lexemes))
+        values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _OF_ARRAYS]
+        if all(lexeme.kind in (Kind.NUMBER, Kind.STRING) for lexeme in values):
+            texts = [lexeme.text if lexeme.string is None else lexeme.string for lexeme in values]
+            return bound.fits(texts[0] if lexemes[0].kind is Kind.STRING else texts)
+        return not bound.length
+
+    def _is_harmless(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
+        """Whether a sum has no more decimals than its parts, which have few. Parameters in it are noted."""
+        if bound.length or not all(
+            lexeme.kind in (Kind.NUMBER, Kind.PARAMETER)
+            or (lexeme.kind is Kind.SYMBOL and lexeme.text in _HARMLESS)
+            or folded(lexeme.identifier) in self._known
+            for lexeme in lexemes
+        ):
+            return False
+        for lexeme in lexemes:
+            if lexeme.kind is Kind.NUMBER:
+                bound.fits(lexeme.text)
+            elif lexeme.kind is Kind.PARAMETER and lexeme.text[1:].isdecimal():
+                self._parameters.append((int(lexeme.text[1:]) - 1, bound))
+        return True
+
+    def _know(self) -> None:
+        """From now on names mean columns of the table."""
+        numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
+        self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))
+
+    def _all_columns(self, count: int) -> tuple[str, ...]:
+        """The columns that a list without names fills."""
+        table = self._target.table
+        if table is not None and count != len(table.columns):
+            from ..gateway.columns import insertable_columns
+
+            insertable = insertable_columns(self._session.context.gateway, table)
+            return tuple(one.column.name for one in insertable)
+        return tuple(column.name for column in self._target.columns)
+
+
+def _is_decimal(column: Column) -> bool:
+    return column.type.startswith("DECIMAL(")
+
+
+def _is_cut_by(cast: Sequence[Lexeme], bound: Bound) -> bool:
+    """Returns whether a cast with modifiers makes a value fit: it rounds on purpose, or its length is short enough."""
+    lengths = (int(lexeme.text) for lexeme in cast if lexeme.text.isdecimal())
+    return not bound.length or next(lengths, 0) <= bound.length
+
+
+def _symbols(lexemes: Sequence[Lexeme]) -> set[str]:
+    """Those outside of the modifiers of a type, at which a larger expression is known."""
+    depth, found = 0, set()
+    for lexeme in lexemes:
+        depth -= lexeme.text == ")"
+        if not depth and lexeme.kind is Kind.SYMBOL and lexeme.text not in ("(", ")", ".", "[", "]"):
+            found.add(lexeme.text)
+        depth += lexeme.text == "("
+    return found
+
+
+def _fits(bound: Bound, duckdb_type: str) -> bool:
+    """Whether every value of a type fits into a column."""
+    if bound.length:
+        return False
+    found = _DECIMAL.fullmatch(duckdb_type)
+    return duckdb_type in _WHOLE if found is None else int(found[1]) <= DECIMALS

@@ -1,0 +1,54 @@
+"""The restart of a database's DuckDB instance in place: crash recovery without the crash.
+
+The old instance is closed without writing anything. The new one attaches the shard files, replays the WAL and gets the
+global settings again. Sessions, the catalog, prepared transactions and a node's place in its cluster remain. Open
+transactions are aborted, and what only DuckDB had is lost: temporary objects, attached databases, loaded extensions.
+`transactions/supervisor.py` decides when this runs, and keeps all other threads away meanwhile.
+"""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Callable
+
+from .errors import DirectoryInUseError
+from .gateway.gateway import Gateway
+from .storage import duck
+from .transactions.supervisor import RELEASE_WAIT_S
+
+_POLL_S = 0.01
+
+
+def restart(gateway: Gateway, recover: Callable[[], None]) -> None:
+    """Make one attempt. recover: attaches the shards, replays the WAL and creates the views. Raises errors.Error."""
+    transactions = gateway.transactions
+    for session in gateway.sessions.members():
+        session.abort_for_restart()
+    for store in list(transactions.stores.values()):
+        with store.mutex:  # The commits that are logged have ended, so the replay knows all of them.
+            store.check()
+    with gateway.write_lock:
+        transactions.watches.end()  # The replay may number rows differently.
+        transactions.staged.discard()
+        _close_instance(gateway)
+        gateway.replace_instance()
+        with transactions.memory.reserve():
+            recover()
+            for hook in gateway.restart_hooks:
+                hook()
+
+
+def _close_instance(gateway: Gateway) -> None:
+    """Close the old instance with all its connections, which releases the files once no result reads them."""
+    ends_s = time.monotonic() + RELEASE_WAIT_S
+    gateway.transactions.memory.attach(None, gateway.transactions.memory.setting)
+    while True:
+        for session in gateway.sessions.members():
+            session.abort_for_restart()
+        if duck.try_close(gateway.instance_in_any_state):
+            break
+        if time.monotonic() > ends_s:
+            raise DirectoryInUseError("a statement that was canceled is still using the shard files")
+        time.sleep(_POLL_S)
+    gc.collect()  # The traceback of an error may refer to an Arrow stream.

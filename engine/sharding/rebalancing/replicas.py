@@ -1,0 +1,134 @@
+"""Which nodes should keep which group: none that leaves, in as many zones as there are, and each about as many.
+
+Promises: following the advice comes to an end. But for a node that leaves, no move takes a zone from a group; one for
+zones adds one; one for evenness goes to a node that keeps at least two groups less. A group whose nodes somebody has
+named moves by itself only from nodes that leave.
+Leaves to others: groups that should end (`shares.py`), forming new ones (`consensus/coordination/group_placement.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+
+from .advice import Advice, Kind, Move, counted
+from .state import Group, Node, State
+
+
+def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice]:
+    """Put others in the places of nodes that are drained or were removed. emptied: groups that end instead."""
+    for group in state.groups:
+        leaving = [node for node in group.nodes if not state.stays(node)]
+        if not leaving or group.name in emptied:
+            continue
+        # A statement cannot name a node that was removed.
+        leaving.sort(key=lambda node: state.node(node) is not None)
+        why = ", ".join(f"{node} {'is drained' if state.node(node) else 'was removed'}" for node in leaving)
+        nodes, taken = [node for node in group.nodes if node not in leaving], list[str]()
+        while len(taken) < len(leaving) and (takers := _takers(state, group, nodes)):
+            taken.append(takers[0].name)
+            nodes.append(takers[0].name)
+        if not taken:
+            what = f"add a node or free disk space: no node can host a replica of {group.name}"
+            yield Advice(Kind.LEAVING, f"group {group.name}", what, why)
+            continue
+        nodes += [node for node in leaving[len(taken) :] if state.node(node) is not None]
+        what = f"replace {', '.join(leaving[: len(taken)])} with {', '.join(taken)}"
+        yield _moving(Kind.LEAVING, group, nodes, what, why, is_automatic=group.primary is not None)
+
+
+def can_be_replaced(state: State, group: Group) -> bool:
+    """Whether some node could take the place of one of a group."""
+    return bool(_takers(state, group, ()))
+
+
+def for_zones(state: State) -> Iterator[Advice]:
+    """Move a replica out of a zone that has several of its group, into one that has none."""
+    kept = _kept(state)
+    for group in _settled(state):
+        for giver in sorted(group.nodes, key=lambda node: (-kept[node], node == group.primary)):
+            others = [node for node in group.nodes if node != giver]
+            taker = next((node for node in _takers(state, group, others) if node.zone), None)
+            if taker is not None and _zones(state, [*others, taker.name]) > _zones(state, group.nodes):
+                zones = counted(_zones(state, group.nodes), "zone")
+                why = f"its {len(group.nodes)} replicas are in {zones}, and none is in {taker.zone}"
+                what = f"replace {giver} with {taker.name}"
+                yield _moving(
+                    Kind.ZONES, group, [*others, taker.name], what, why, is_automatic=group.is_formed
+                )
+                break
+
+
+def for_evenness(state: State) -> Iterator[Advice]:
+    """Have a node that keeps few groups take one from a node that keeps more; else tell what nodes without one lack."""
+    kept, replicas = _kept(state), state.limits.replicas
+    free = [node.name for node in state.nodes if not node.is_drained and not kept[node.name]]
+    if not state.groups or (replicas is not None and len(free) >= replicas):
+        return  # They are about to form one.
+    moves = [
+        (group, giver, taker)
+        for group in _settled(state)
+        for giver in group.nodes
+        for taker in _takers(state, group, [node for node in group.nodes if node != giver])
+        if kept[giver] > kept[taker.name] + 1 and _is_no_worse(state, group, giver, taker.name)
+    ]
+
+    def rank(move: tuple[Group, str, Node]) -> tuple[bool, int, bool, int]:
+        group, giver, taker = move
+        gap = kept[giver] - kept[taker.name]
+        return not group.is_formed, -gap, giver == group.primary, state.bytes_in(group.name)
+
+    if moves:
+        group, giver, taker = min(moves, key=rank)
+        nodes = [*(node for node in group.nodes if node != giver), taker.name]
+        what = f"replace {giver} with {taker.name}"
+        why = f"{giver} hosts {kept[giver]} groups, {taker.name} hosts {kept[taker.name] or 'none'}"
+        yield _moving(Kind.UNEVEN, group, nodes, what, why, is_automatic=group.is_formed)
+    elif free and replicas is not None:
+        what = f"add {counted(replicas - len(free), 'node')}: a new group needs {replicas} unused nodes"
+        yield Advice(
+            Kind.UNEVEN,
+            f"node {', '.join(free)}",
+            what,
+            "no group is hosted there, and none can be moved there",
+        )
+
+
+def _moving(
+    kind: Kind, group: Group, nodes: Sequence[str], what: str, why: str, *, is_automatic: bool
+) -> Advice:
+    move = Move(group.name, group.nodes, tuple(nodes))
+    return Advice(kind, f"group {group.name}", what, why, move.statement, is_automatic, move=move)
+
+
+def _settled(state: State) -> list[Group]:
+    """The groups whose nodes are all there, and stay."""
+    return [group for group in state.groups if group.is_whole and all(map(state.stays, group.nodes))]
+
+
+def _kept(state: State) -> Counter[str]:
+    """How many groups each node keeps."""
+    return Counter(node for group in state.groups for node in group.nodes)
+
+
+def _takers(state: State, group: Group, beside: Sequence[str]) -> list[Node]:
+    """The nodes that could keep a group beside these, the best first: by zone, by the groups they keep, by load."""
+    kept, size = _kept(state), state.bytes_in(group.name)
+    able = [
+        node
+        for node in state.nodes
+        if node.can_take and node.name not in (*group.nodes, *beside) and node.has_room(size)
+    ]
+    return sorted(able, key=lambda node: (-_zones(state, [*beside, node.name]), kept[node.name], node.load))
+
+
+def _zones(state: State, nodes: Collection[str]) -> int:
+    """In how many zones these are. A node whose zone is not known stands apart."""
+    return len({(node.zone, "" if node.zone else node.name) for node in state.nodes if node.name in nodes})
+
+
+def _is_no_worse(state: State, group: Group, giver: str, taker: str) -> bool:
+    """Whether a group is still in as many zones after a move, and not on the same nodes as another."""
+    nodes = {*group.nodes, taker} - {giver}
+    is_twin = any(set(other.nodes) == nodes for other in state.groups)
+    return not is_twin and _zones(state, nodes) >= _zones(state, group.nodes)

@@ -1,0 +1,182 @@
+"""Shards that are too busy or too large: they are split, or moved to a group that has less.
+
+Promises: nothing goes back and forth. Rows go to another group only if the fuller of the two is then clearly less full
+than the one is now, and never so that the taker gets beyond the other limit. A pinned table stays in its groups.
+Where no statement helps, the advice says what would.
+Leaves to others: where to cut (`keys.py`), waiting until a load has lasted (`schedule.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...lazy import dataclass
+from .advice import Advice, Kind, load_text, named, size_text
+from .keys import best_cut, ruling_key
+from .shares import spare_groups
+from .state import HOME, Group, Shard, State, Table
+
+_GAIN = 0.8
+"""The fuller of two groups has at most this share afterwards of what the giver has now."""
+_STANDS_OUT = 1.5
+"""So many times the mean of its table a shard has that is worse off than the others."""
+_FOR_LOAD_MOST, _FOR_SIZE_MOST = 16, 1024
+"""Shards of a table that all nodes have. They share a process: more of them take no more load."""
+_HASHED = frozenset({"hash", "consistent hash", "spread"})
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """What helps. statement: empty if none does."""
+
+    what: str
+    statement: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _Piece:
+    """Of a shard, what a statement could take elsewhere. begin: the statement up to where that is."""
+
+    what: str
+    begin: str
+    bytes: int
+    load: float
+
+
+def for_shards(state: State) -> Iterator[Advice]:
+    """One piece of advice for each shard beyond a limit: the busiest first, then the largest."""
+    limits = state.limits
+    shards = [(table, shard) for table in state.tables if table.kind != "reference" for shard in table.shards]
+    for table, shard in sorted(shards, key=lambda one: -one[1].load):
+        if shard.load > limits.shard_load:
+            why = f"{load_text(shard.load)}, {shard.writes / shard.load:.0%} of them writes"
+            yield _advice(state, Kind.BUSY, table, shard, f"{why}; the limit is {limits.shard_load:,.0f}")
+    for table, shard in sorted(shards, key=lambda one: -one[1].bytes):
+        if shard.bytes > limits.shard_bytes:
+            why = f"{size_text(shard.bytes)}; the limit is {size_text(limits.shard_bytes)}"
+            yield _advice(state, Kind.LARGE, table, shard, why)
+
+
+def about(table: Table, shard: Shard) -> str:
+    """A shard, for people."""
+    return f"shard {shard.number} of {table.name}" + (f" in {shard.group}" if shard.group != HOME else "")
+
+
+def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> Advice:
+    step = _at_home(kind, table, shard) if shard.group == HOME else _over_groups(state, kind, table, shard)
+    if table.beside:
+        why = f"with {', '.join(table.beside)}: {why}"
+    is_automatic = bool(step.statement) and not table.is_changing
+    return Advice(kind, about(table, shard), step.what, why, step.statement, is_automatic, table.name)
+
+
+def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
+    """For a table that all nodes have."""
+    count, is_busy = len(table.shards), kind is Kind.BUSY
+    figures = [one.load if is_busy else one.bytes for one in table.shards]
+    stands_out = figures[shard.number] > _STANDS_OUT * sum(figures) / count
+    after = count + 1 if table.kind == "range" else 2 * count
+    if is_busy and (step := _for_keys(table, shard)) is not None:
+        return step
+    if after > (_FOR_LOAD_MOST if is_busy else _FOR_SIZE_MOST):
+        return _Step("distribute the table over replication groups: it already has enough shards")
+    if table.kind == "range":
+        if not is_busy:
+            return _Step("split it in the middle", f"SPLIT SHARD {shard.number} OF {table.name}")
+        if (cut := best_cut(shard.keys, shard.load / 2)) is not None:
+            return _Step(
+                f"split it at {cut.values}", f"SPLIT SHARD {shard.number} OF {table.name} AT ({cut.values})"
+            )
+        return _Step("filter on the full shard key: few of its statements do")
+    if table.kind not in _HASHED:
+        return _Step("move some of its values to another shard")
+    if stands_out:
+        return _Step("choose a shard key with more distinct values: the shards are skewed")
+    cascade = " CASCADE" if table.beside else ""
+    return _Step(f"reshard the table to {after} shards", f"ALTER TABLE {table.name} SHARDS {after}{cascade}")
+
+
+def _for_keys(table: Table, shard: Shard) -> _Step | None:
+    """What to do if the keys that are asked for let no split help."""
+    if (key := ruling_key(shard.keys, shard.load)) is not None:
+        return _Step(
+            f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
+            "cannot be split"
+        )
+    is_keyed = sum(key.load for key in shard.keys) > shard.load / 2
+    if table.kind == "range" and is_keyed and best_cut(shard.keys, shard.load / 2) is None:
+        return _Step("shard the table by hash: the hot range keeps moving, so a split would not help")
+    return None
+
+
+def _over_groups(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
+    figure_of = state.load_in if kind is Kind.BUSY else state.bytes_in
+    here = figure_of(shard.group)
+    for taker in sorted(
+        _takers(state, table, shard), key=lambda one: _burden(state, one, figure_of(one.name))
+    ):
+        there = figure_of(taker.name)
+        options = [
+            (max(here - moved, there + moved), piece)
+            for piece in _pieces(kind, table, shard, (here - there) / 2)
+            for moved in [piece.load if kind is Kind.BUSY else piece.bytes]
+            if _can_take(state, kind, table, taker, piece)
+        ]
+        fuller, piece = min(options, key=lambda option: option[0], default=(here, None))
+        if piece is not None and fuller <= _GAIN * here:
+            return _Step(f"{piece.what} to {taker.name}", f"{piece.begin} TO GROUP {named(taker.name)}")
+    step = _for_keys(table, shard) if kind is Kind.BUSY else None
+    if step is None and table.is_pinned:
+        return _Step("add groups to the table's ON clause: none of its groups is much less loaded")
+    return step or _Step("add nodes for another group: no group is much less loaded")
+
+
+def _burden(state: State, group: Group, figure: float) -> tuple[float, float]:
+    """What groups are chosen by: their own figure, then the load on the node of their primary."""
+    primary = state.node(group.primary or "")
+    return figure, 0.0 if primary is None else primary.load
+
+
+def _takers(state: State, table: Table, shard: Shard) -> list[Group]:
+    """The groups to which rows of a shard may go."""
+    spare = spare_groups(state)
+    return [
+        group
+        for group in state.groups
+        if group.name != shard.group
+        and group.name not in spare
+        and group.is_whole
+        and all(map(state.stays, group.nodes))
+        and (not table.is_pinned or group.name in table.groups)
+    ]
+
+
+def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_Piece]:
+    """What could be taken from a shard. wanted: the load that had best go."""
+    of = f"SHARD {shard.number} OF {table.name}"
+    half = shard.bytes // 2
+    if table.kind == "range" and kind is Kind.BUSY:
+        if (cut := best_cut(shard.keys, wanted)) is not None:
+            what = f"split it at {cut.values} and move the upper part ({load_text(cut.load)})"
+            yield _Piece(what, f"SPLIT {of} AT ({cut.values})", half, cut.load)
+    elif table.kind == "range":
+        # Where the middle is, is not known here: all of the load may be above it.
+        yield _Piece("split it in the middle and move the upper half", f"SPLIT {of}", half, shard.load)
+    elif (
+        table.kind in _HASHED
+        and shard.parts > 1
+        and (kind is Kind.LARGE or not ruling_key(shard.keys, shard.load))
+    ):
+        yield _Piece("move half of it", f"SPLIT {of}", half, shard.load / 2)
+    if table.kind not in _HASHED and not table.is_pinned:  # Others would be spread again, or lose a group.
+        yield _Piece("move it", f"MOVE {of}", shard.bytes, shard.load)
+
+
+def _can_take(state: State, kind: Kind, table: Table, taker: Group, piece: _Piece) -> bool:
+    """Whether a group has room for a piece, and its shard stays within the limit that the move is not about."""
+    has = next((shard for shard in table.shards if shard.group == taker.name), Shard(0))
+    if kind is Kind.BUSY:
+        is_within = has.bytes + piece.bytes <= state.limits.shard_bytes or not has.bytes
+    else:
+        is_within = has.load + piece.load <= state.limits.shard_load or not has.load
+    return is_within and state.has_room(taker, piece.bytes)

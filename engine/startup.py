@@ -1,0 +1,108 @@
+"""Opening the database of one process: a new one is made, an existing one brought up to date and recovered."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from .catalog.model import Catalog
+from .catalog.store import CatalogStore, MemoryCatalogStore
+from .errors import Error
+from .gateway.gateway import DEFAULT_SHARDS, Gateway
+from .restart import restart
+from .storage import duck
+from .storage.directory import DataDirectory
+from .storage.duck_errors import mentions_memory
+
+
+def open_gateway(
+    path: Path | None, shards: int | None, instance_of: Callable[[], duck.Connection]
+) -> Gateway:
+    """Open or make the database at `path` (None: in memory). Raises errors.Error.
+
+    instance_of: gives what `gateway/instance.py` has opened.
+    """
+    if shards is not None:
+        from .sharding.hash import MAX_SHARDS, check_shard_count
+
+        check_shard_count(shards, MAX_SHARDS)
+    instance = instance_of()
+    directory: DataDirectory | None = None
+    try:
+        directory = DataDirectory.open(path, create=True) if path is not None else None
+        if directory is None or not directory.has_catalog:
+            return _new(directory, instance, shards or DEFAULT_SHARDS)
+        return _existing(directory, instance, shards)
+    except BaseException:
+        instance.close()
+        if directory is not None:
+            directory.close()
+        raise
+
+
+def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int) -> Gateway:
+    store = CatalogStore(directory.path) if directory is not None else MemoryCatalogStore()
+    catalog = Catalog(uuid.uuid4().hex, 1, shards)
+    store.create(catalog)
+    gateway = Gateway(directory, store, catalog, instance)
+    gateway.shard_files.open_wal(create=True)
+    if directory is not None:
+        _supervise(gateway, directory, is_open=True)
+    return gateway
+
+
+def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
+    from .gateway.upgrade import upgrade  # Late: a new database needs none.
+
+    store = CatalogStore(directory.path)
+    catalog = store.load()
+    upgrade(instance, directory, store, catalog)
+    gateway = Gateway(directory, store, catalog, instance)
+    try:
+        gateway.shard_files.open_wal(create=False)
+        if catalog.archive.location:  # First: recovery changes something, too.
+            from .gateway.services.merged_logs import MergedLogs  # Late: few databases have an archive.
+
+            MergedLogs.resume(gateway, directory.path)
+        _recover_at_start(gateway, directory)
+        if gateway.merged_logs is not None:
+            gateway.merged_logs.restart()
+        if shards is not None and shards != gateway.catalog.default_shards and catalog.standby is None:
+            gateway.catalogs.publish(
+                replace(gateway.catalog, default_shards=shards, version=gateway.catalog.version + 1)
+            )
+    except BaseException:
+        gateway.transactions.supervisor.close()
+        gateway.shard_files.abandon()
+        gateway.close_instance()
+        raise
+    return gateway
+
+
+def _recover_at_start(gateway: Gateway, directory: DataDirectory) -> None:
+    supervisor = gateway.transactions.supervisor
+    _supervise(gateway, directory, is_open=False)
+    try:
+        with gateway.write_lock, gateway.transactions.memory.reserve():  # A restart waits for the lock.
+            _recover(gateway, directory, is_open=False)
+    except Error as error:
+        if mentions_memory(error):
+            supervisor.report(error)
+        elif not supervisor.generation:
+            raise
+    supervisor.wait()
+    _supervise(gateway, directory, is_open=True)
+
+
+def _supervise(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    recover = partial(_recover, gateway, directory, is_open=is_open)
+    gateway.transactions.supervisor.restart = partial(restart, gateway, recover)
+
+
+def _recover(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    from .commands.ddl.recovery import recover  # Late: a new database seldom needs it.
+
+    recover(gateway, directory, loads_prepared=not is_open)

@@ -1,0 +1,295 @@
+"""A bucket of S3, or of what speaks like it, as the store of an archive: `s3://bucket/prefix?endpoint=URL&region=NAME`.
+
+Promises: no request waits for ever, and an error that may pass is `retryable`. An object may be larger than one PUT.
+Credentials are found as by Amazon's tools, in the environment, their files or the machine's role, and anew after they
+were refused; they are never in the location or in a message.
+Leaves to others: the bucket, which must exist; the protocol (botocore); what is in the objects (`objects.py`).
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from importlib.util import find_spec
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+from ...errors import DataError, NotSupportedError, OperationalError
+from ...lazy import dataclass
+from .directory_store import MARK
+
+CONNECT_TIMEOUT_S = 5.0
+SILENCE_TIMEOUT_S = 20.0
+ATTEMPTS = 3
+PART_BYTES = 64 << 20
+"""Larger objects are uploaded in parts of this size. Amazon takes 5 GB in one PUT, and 10,000 parts."""
+_CONNECTIONS = 16
+_COLD = {"GLACIER", "DEEP_ARCHIVE"}
+"""Storage classes whose objects are listed, but cannot be read before they are restored."""
+_TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
+_ADDRESSING_STYLES = ("path", "virtual")
+_DELETED_AT_ONCE = 1000
+_FULL = {"QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"}
+_CREDENTIALS_HINT = (
+    "The process needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role, with "
+    "permission to list the bucket and to get, put and delete objects."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """The parts of a location. prefix: without a slash at either end. The others: "" for botocore's choice."""
+
+    bucket: str
+    prefix: str
+    endpoint: str
+    region: str
+    addressing: str = ""
+
+    @classmethod
+    def parse(cls, location: str) -> Address:
+        """Refuses without repeating the location, in which somebody may have put a secret."""
+        path, _, query = location.removeprefix("s3://").partition("?")
+        bucket, _, prefix = path.rstrip("/").partition("/")
+        pairs = parse_qsl(query, keep_blank_values=True)
+        options = dict(pairs)
+        if (
+            "@" in location
+            or options.keys() - {"endpoint", "region", "addressing"}
+            or len(options) < len(pairs)
+        ):
+            raise _wrong(
+                "accepts only the options endpoint, region and addressing, once each, and no credentials"
+            )
+        if not re.fullmatch(r"[\w.-]{3,255}", bucket, re.ASCII):
+            raise _wrong("must begin with a bucket name")
+        if prefix and not all(name.strip(".") and name.isprintable() for name in prefix.split("/")):
+            raise _wrong("cannot have an empty segment, a dot segment or a control character in its prefix")
+        if "endpoint" in options and not _is_endpoint(options["endpoint"]):
+            raise _wrong("must have an endpoint like https://host or http://host:port")
+        if "region" in options and not re.fullmatch(r"[A-Za-z0-9-]{1,63}", options["region"]):
+            raise _wrong("must have a region like eu-west-1")
+        if "addressing" in options and options["addressing"] not in _ADDRESSING_STYLES:
+            raise _wrong("must have addressing=path or addressing=virtual")
+        endpoint = options.get("endpoint", "").rstrip("/")
+        return cls(bucket, prefix, endpoint, options.get("region", ""), options.get("addressing", ""))
+
+    def __str__(self) -> str:
+        options = {"endpoint": self.endpoint, "region": self.region, "addressing": self.addressing}
+        query = "&".join(f"{name}={value}" for name, value in options.items() if value)
+        return f"s3://{self.bucket}/{self.prefix}".rstrip("/") + (query and f"?{query}")
+
+
+def _is_endpoint(url: str) -> bool:
+    if not re.fullmatch(r"https?://[\w.:\[\]-]+(/[\w./-]*)?", url, re.ASCII):
+        return False
+    try:
+        parts = urlsplit(url)
+        return bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
+
+
+def _wrong(rule: str) -> DataError:
+    return DataError(
+        f"S3 archive location {rule}",
+        sqlstate="22023",
+        hint=f"Write s3://bucket/prefix?endpoint=https://host:port&region=name. {_CREDENTIALS_HINT}",
+    )
+
+
+class S3Store:
+    """See `objects.Store`."""
+
+    def __init__(self, address: Address) -> None:
+        if find_spec("botocore") is None:
+            raise NotSupportedError(
+                "an S3 archive requires the botocore package", hint="pip install 'duckraft[s3]'"
+            )
+        self.location = str(address)
+        self._address = address
+        self._prefix = address.prefix and f"{address.prefix}/"
+        self._lock = threading.Lock()
+        self._client: Any = None
+        self._was_reached = False
+
+    def create(self) -> None:
+        self.write(MARK, b"")
+
+    def write(self, key: str, content: bytes) -> None:
+        target = {"Bucket": self._address.bucket, "Key": self._prefix + key}
+        with self._asking(f'write "{key}" to') as client:
+            if len(content) <= PART_BYTES:
+                client.put_object(**target, **_body(content))
+            else:
+                _upload_in_parts(client, target, content)
+
+    def read(self, key: str) -> bytes | None:
+        with self._asking(f'read "{key}" from') as client:
+            try:
+                answer = client.get_object(Bucket=self._address.bucket, Key=self._prefix + key)
+            except client.exceptions.NoSuchKey:
+                return None
+            self._was_reached = True
+            with answer["Body"]:
+                content: bytes = answer["Body"].read()
+            return content
+
+    def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
+        prefix = self._prefix + (folder and f"{folder}/")
+        start = {"StartAfter": prefix + after} if after else {}
+        keys: list[str] = []
+        with self._asking(f'list "{folder}" in' if folder else "list") as client:
+            pages = client.get_paginator("list_objects_v2")
+            for page in pages.paginate(Bucket=self._address.bucket, Prefix=prefix, Delimiter="/", **start):
+                found = page.get("Contents", ())
+                keys += [
+                    each["Key"] for each in found if not (readable and each.get("StorageClass") in _COLD)
+                ]
+                keys += [each["Prefix"] for each in page.get("CommonPrefixes", ())]
+        names = (key.removeprefix(prefix).rstrip("/") for key in keys)
+        return [name for name in names if name > after and (folder or name != MARK)]
+
+    def delete(self, keys: Sequence[str]) -> None:
+        with self._asking("delete in") as client:
+            for start in range(0, len(keys), _DELETED_AT_ONCE):
+                batch = [self._prefix + key for key in keys[start : start + _DELETED_AT_ONCE]]
+                for key in self._delete_together(client, batch):
+                    client.delete_object(Bucket=self._address.bucket, Key=key)
+
+    def _delete_together(self, client: Any, keys: list[str]) -> list[str]:
+        """Returns those that are left: not all stores have this request, or know the checksum that it is sent with."""
+        request = {"Objects": [{"Key": key} for key in keys], "Quiet": True}
+        try:
+            answer = client.delete_objects(Bucket=self._address.bucket, Delete=request)
+        except client.exceptions.ClientError:
+            return keys
+        return [each["Key"] for each in answer.get("Errors", ())]
+
+    @contextmanager
+    def _asking(self, what: str) -> Iterator[Any]:
+        try:
+            with self._lock:
+                client = self._client = self._client or _connect(self._address)
+            yield client
+            self._was_reached = True
+        except Exception as error:  # Those of botocore, of urllib3, and of whatever provides credentials.
+            sqlstate, reason, hint = _explain(error)
+            if sqlstate == "42501":
+                self._client = None
+            raise OperationalError(
+                f'cannot {what} the archive "{self.location}": {reason}',
+                sqlstate=sqlstate,
+                hint=hint,
+                retryable=sqlstate == "58030" and self._is_transient(error),
+            ) from None
+
+    def _is_transient(self, error: Exception) -> bool:
+        """Whether the same request may succeed later. A store that has never answered is taken for a wrong address."""
+        from botocore.exceptions import ClientError
+
+        if not isinstance(error, ClientError):
+            return self._was_reached
+        status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+        return (
+            status in _TRANSIENT_STATUSES or error.response.get("Error", {}).get("Code") == "RequestTimeout"
+        )
+
+
+def _body(content: bytes) -> dict[str, Any]:
+    # Of the checksums by which a store refuses what was damaged on the way, this is the one that all of them know.
+    md5 = hashlib.md5(content, usedforsecurity=False).digest()
+    return {"Body": content, "ContentMD5": base64.b64encode(md5).decode()}
+
+
+def _upload_in_parts(client: Any, target: dict[str, str], content: bytes) -> None:
+    """The object appears when all parts are there. Those of a failed upload are removed: stores charge for them."""
+    upload = {**target, "UploadId": client.create_multipart_upload(**target)["UploadId"]}
+    try:
+        parts = []
+        for number, start in enumerate(range(0, len(content), PART_BYTES), 1):
+            answer = client.upload_part(
+                **upload, PartNumber=number, **_body(content[start : start + PART_BYTES])
+            )
+            parts.append({"PartNumber": number, "ETag": answer["ETag"]})
+        client.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    except BaseException:
+        with suppress(Exception):
+            client.abort_multipart_upload(**upload)
+        raise
+
+
+def _connect(address: Address) -> Any:
+    from botocore.config import Config
+    from botocore.session import Session
+
+    config = Config(
+        connect_timeout=CONNECT_TIMEOUT_S,
+        read_timeout=SILENCE_TIMEOUT_S,
+        retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
+        max_pool_connections=_CONNECTIONS,
+        s3={"addressing_style": address.addressing} if address.addressing else None,
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+    )
+    return Session().create_client(
+        "s3", region_name=address.region or None, endpoint_url=address.endpoint or None, config=config
+    )
+
+
+def _explain(error: Exception) -> tuple[str, str, str]:
+    """SQLSTATE, reason and hint. The error's own text is not passed on, as it may quote a request and its token."""
+    from botocore import exceptions
+
+    reachable = "Check the endpoint, the network, and that the store is running."
+    match error:
+        case exceptions.ClientError():
+            return _explain_answer(error.response)
+        case exceptions.NoCredentialsError() | exceptions.PartialCredentialsError():
+            return "42501", "no credentials found", _CREDENTIALS_HINT
+        case (
+            exceptions.CredentialRetrievalError()
+            | exceptions.ProfileNotFound()
+            | exceptions.ConfigParseError()
+        ):
+            return "42501", f"the credentials cannot be read ({type(error).__name__})", _CREDENTIALS_HINT
+        case exceptions.SSLError():
+            return (
+                "58030",
+                "TLS connection failed",
+                "Check the store's certificate. Set AWS_CA_BUNDLE to use your own certificate authority.",
+            )
+        case exceptions.ConnectTimeoutError() | exceptions.ReadTimeoutError():
+            return "58030", "the request timed out", reachable
+        case exceptions.ConnectionError():
+            return "58030", "the store cannot be reached", reachable
+    return "58030", f"the request failed ({type(error).__name__})", reachable
+
+
+def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
+    status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+    code = response.get("Error", {}).get("Code")
+    reason = (
+        f"the store returned {status} {code}"
+        if code and code != str(status)
+        else f"the store returned {status}"
+    )
+    if status == 507 or code in _FULL:
+        return "53100", reason, "Free some space in the store."
+    if code == "RequestTimeTooSkewed":
+        return "58030", reason, "Correct this machine's clock."
+    if code == "InvalidObjectState":
+        return (
+            "55000",
+            f"it is in cold storage ({reason})",
+            "Restore it in the store first, and keep lifecycle rules from moving the archive there.",
+        )
+    if status in (401, 403) or code in ("ExpiredToken", "InvalidToken"):
+        return "42501", reason, _CREDENTIALS_HINT
+    if code == "NoSuchBucket":
+        return "58030", reason, "Check the bucket name, or create the bucket."
+    return "58030", reason, "Check the endpoint, the region and the store's log."

@@ -1,1 +1,0 @@
-"""Fault injection points for tests. They cost nothing unless a test enables them."""

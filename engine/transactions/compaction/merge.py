@@ -1,0 +1,119 @@
+"""Merges row groups of a sorted table into one run, in steps of bounded size.
+
+The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
+rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that
+are inserted between two steps do not widen its zone map. Only wide rows take smaller steps. Any rows can be moved
+safely, so concurrent writes can only make the order less perfect. All functions raise errors.Error.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from ...storage import duck
+from . import policy
+from .policy import RowGroup, Step
+from .row_groups import ShardTable, among, live_rows
+from .sorted_runs import Zone, joined, rows_in, runs_of
+
+BLOCK_ROWS = 2048
+_STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
+_SAMPLE_ROWS = 256
+_SORTED_RUNS = 4
+_OPEN_GROUPS = 3
+"""A step chooses among no more rows than so many row groups have. Unsorted rows beyond that take another pass."""
+
+
+def blocks_by_group(
+    connection: duck.Connection,
+    table: ShardTable,
+    groups: Sequence[RowGroup],
+    terms: Sequence[tuple[str, str]],
+) -> dict[Zone, list[Zone]]:
+    """Scan the sort key of a table, and return the blocks of each row group. terms: as `sort_terms` gives them."""
+    starts, found = [group.start for group in groups], dict[int, list[Zone]]()
+    key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
+    # Row groups begin at any rowid, so a block that has rows of several is divided.
+    group = _position_among(starts, 0, len(starts))
+    listed = duck.rows(
+        connection,
+        "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
+        f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, system.main.create_sort_key({key}) AS key"
+        f" FROM {table.source}) GROUP BY part, id // {BLOCK_ROWS}",
+    )
+    end = 0
+    for first, last, *rest in sorted(listed):
+        blocks = found.setdefault(bisect_right(starts, first), [])
+        # A block includes the deleted rows before it, so that neighbors form one range.
+        blocks.append(Zone(range(end if blocks else first, last + 1), *rest))
+        end = last + 1
+    return {joined(blocks): _coarsened(blocks) for blocks in found.values()}
+
+
+def _coarsened(blocks: list[Zone]) -> list[Zone]:
+    """Make an unsorted row group one block. Its parts would be opened at random, and many ranges are slow to scan."""
+    return [joined(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
+
+
+def _position_among(starts: Sequence[int], first: int, end: int) -> str:
+    """Return SQL for a binary search of the rowid."""
+    if end - first <= 1:
+        return str(first)
+    middle = (first + end) // 2
+    below, above = _position_among(starts, first, middle), _position_among(starts, middle, end)
+    return f"CASE WHEN rowid < {starts[middle]} THEN {below} ELSE {above} END"
+
+
+def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_bytes: int | None) -> int:
+    """Return how many rows a step may sort in memory, judging by the text of some. limit_bytes: `memory_limit`."""
+    sample = f"(FROM {table.source} WHERE {among(step)} LIMIT {_SAMPLE_ROWS})"
+    (widths,) = duck.rows(
+        connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
+    )
+    most_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
+    return min(policy.FULL_ROWS, 1 + int(most_bytes / sum(width or 1 for width in widths)))
+
+
+class Merge:
+    """One pass over some blocks. is_exact: whether each step so far has had the lowest of all remaining rows."""
+
+    def __init__(self, table: ShardTable, blocks: Sequence[Zone]) -> None:
+        self.rows = rows_in(blocks)
+        self.is_exact = True
+        self._table = table
+        self._closed = sorted(blocks, key=lambda block: block.low, reverse=True)
+        self._open: list[Zone] = []
+
+    def next_step(self, connection: duck.Connection) -> Step:
+        """Return the rowids whose lowest rows are to be moved next, or none at the end."""
+        self._recount(connection)
+        while self._closed and self._settled_rows() < policy.FULL_ROWS:
+            if rows_in(self._open) >= _OPEN_GROUPS * policy.FULL_ROWS:
+                self.is_exact = False
+                break
+            self._open.append(self._closed.pop())
+        return _ranges(self._open)
+
+    def _settled_rows(self) -> int:
+        """Return how many rows are certain to come before all closed blocks."""
+        bound = self._closed[-1].low
+        return rows_in(block for block in self._open if block.high <= bound)
+
+    def _recount(self, connection: duck.Connection) -> None:
+        if self._open:
+            live = live_rows(
+                connection, self._table, [block.rowids for block in self._open], _ranges(self._open)
+            )
+            self._open = [
+                replace(block, rows=rows) for block, rows in zip(self._open, live, strict=True) if rows
+            ]
+
+
+def _ranges(blocks: Iterable[Zone]) -> Step:
+    step: Step = []
+    for rowids in sorted((block.rowids for block in blocks), key=lambda rowids: rowids.start):
+        first = step.pop().start if step and step[-1].stop == rowids.start else rowids.start
+        step.append(range(first, rowids.stop))
+    return step

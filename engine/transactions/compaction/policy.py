@@ -1,0 +1,103 @@
+"""Decides which rows of a table compaction moves, and in which steps.
+
+Amounts are measured by *weight*: 1 is a full row group or, if rows are wide, `_FULL_BYTES` of them. A step moves about
+that much. A table that fits into one step keeps the order of its rows.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from ...lazy import dataclass
+
+FULL_ROWS = 122_880
+_FULL_BYTES = 16 << 20
+_SMALL_WEIGHT = 0.25
+_STEP_RANGES = 16
+
+Step = list[range]
+"""The rowids that one transaction moves, in ascending order."""
+
+
+@dataclass(frozen=True, slots=True)
+class RowGroup:
+    """A DuckDB row group. rows: includes deleted ones. size_bytes: 0 until it is in a file. start: its first rowid."""
+
+    rows: int
+    size_bytes: int
+    live: int
+    start: int = 0
+
+    @property
+    def weight(self) -> float:
+        """The weight of its live rows."""
+        return max(self.rows / FULL_ROWS, self.size_bytes / _FULL_BYTES) * self.live / self.rows
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The thresholds above which a table is compacted.
+
+    dead_share, dead_weight: of its deleted rows; moving rows takes twice the share that freeing row groups does.
+    small_share, small_groups: of its row groups that are less than a quarter full. sorts_all: whether a sorted table
+    becomes one run, whatever that costs.
+    """
+
+    dead_share: float
+    dead_weight: float
+    small_share: float
+    small_groups: int
+    sorts_all: bool = False
+
+    def is_due(self, groups: Sequence[RowGroup], dead_share: float) -> bool:
+        """Return whether a table is worth a closer look. groups: as if all their rows were live."""
+        weight = dead_share * sum(group.weight for group in groups)
+        return (dead_share > self.dead_share and weight > self.dead_weight) or self._is_fragmented(groups)
+
+    def steps(self, groups: Sequence[RowGroup]) -> list[Step]:
+        """Return the moves after which the wasteful row groups have no live rows."""
+        groups = [group for group in groups if group.live]
+        frees, merges = self._is_sparse(groups), self._is_fragmented(groups)
+        chosen = [
+            group
+            for group in groups
+            if (frees and self._is_sparse([group])) or (merges and group.weight < _SMALL_WEIGHT)
+        ]
+        if chosen and sum(group.weight for group in groups) <= 1:
+            # All later rows move too, also those that are appended before the step.
+            return [[range(chosen[0].start, groups[-1].start + groups[-1].rows + FULL_ROWS)]]
+        return list(_packed(chosen))
+
+    def _is_sparse(self, groups: Sequence[RowGroup]) -> bool:
+        rows = sum(group.rows for group in groups)
+        return rows - sum(group.live for group in groups) > 2 * self.dead_share * rows
+
+    def _is_fragmented(self, groups: Sequence[RowGroup]) -> bool:
+        small = sum(group.weight < _SMALL_WEIGHT for group in groups)
+        return small >= max(self.small_groups, self.small_share * len(groups))
+
+
+AUTOMATIC = Policy(dead_share=0.1, dead_weight=0.25, small_share=0.25, small_groups=16)
+EAGER = Policy(dead_share=0.01, dead_weight=0, small_share=0, small_groups=2)
+"""VACUUM uses this policy."""
+COMPLETE = replace(EAGER, sorts_all=True)
+"""OPTIMIZE TABLE uses this policy."""
+
+
+def _packed(groups: Sequence[RowGroup]) -> Iterator[Step]:
+    step: Step = []
+    total = 0.0
+    for group in groups:
+        parts, end = math.ceil(group.weight), group.start + group.rows
+        length = math.ceil(group.rows / parts)
+        for start in range(group.start, end, length):
+            if total + group.weight / parts > 1 or len(step) == _STEP_RANGES:
+                yield step
+                step, total = [], 0.0
+            first = step.pop().start if step and step[-1].stop == start else start
+            step.append(range(first, min(start + length, end)))
+            total += group.weight / parts
+    if step:
+        yield step

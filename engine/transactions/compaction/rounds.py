@@ -1,0 +1,217 @@
+"""A round of compaction on one shard: it finds wasteful or unsorted tables, moves their rows, and frees row groups.
+
+A round moves rows only after a checkpoint has shown that space can be freed, and frees again after every few steps,
+so the dead rows that compaction itself leaves are bounded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import field
+
+from ...errors import DataError, Error, IntegrityError, ProgrammingError
+from ...lazy import dataclass
+from ...parser.sort_keys import order_by, sort_terms
+from ..store import ShardStore
+from . import policy
+from .merge import Merge, blocks_by_group, step_rows
+from .policy import FULL_ROWS, Policy, RowGroup, Step
+from .row_groups import ShardTable, count_live, last_rowid_of, located, row_groups, tables_on
+from .sorted_runs import Zone, partitioned, to_merge
+from .steps import Lowest, ShardSteps, Wait, hides_rowid
+
+_STEPS_PER_CHECKPOINT = 16
+_UNBOUNDED_ROWS = 8 * FULL_ROWS
+"""Larger tables are not moved if a step's cost grows with the table: by a DuckDB index, or a column named rowid."""
+_MERGE_RATIO = 4
+"""A sorted run is rewritten when smaller ones that overlap it have a quarter of its rows."""
+_FAN_IN = 32
+"""A merge reads at most so many runs. Each adds a range of rowids to its scans, whose time grows with the square."""
+_PASSES = 4
+"""Unsorted rows take two passes, or three beyond about 10 million on a shard."""
+
+_Terms = Sequence[tuple[str, str]]
+
+
+@dataclass(slots=True)
+class ShardHistory:
+    """What earlier rounds have found, by the tables' full names.
+
+    tidy: the stored and dead rows of a table when it last needed nothing, and the shard's count of checkpoints then.
+    refused: the error with which DuckDB has refused to move its rows. ordered: the sort key of a table and its highest
+    rowid, when it last needed no merge.
+    """
+
+    tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
+    refused: dict[str, Error] = field(default_factory=dict)
+    ordered: dict[str, tuple[_Terms, int]] = field(default_factory=dict)
+
+
+class Round:
+    """It is used by one thread. Its methods raise ShardBusyError or errors.Error."""
+
+    def __init__(self, store: ShardStore, steps: ShardSteps, policy: Policy, history: ShardHistory) -> None:
+        self.progress = 0.0
+        """About how much of the current table is sorted, from 0 to 1."""
+        self._store = store
+        self._steps = steps
+        self._policy = policy
+        self._history = history
+
+    def wasteful_tables(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
+        """Return the tables that have rows to move or row groups to free. This only reads."""
+        with self._store.key_maps.connect() as connection:
+            tables = tables_on(connection, self._store.number)
+        for known in (self._history.tidy, self._history.ordered):
+            for name in known.keys() - {table.name for table in tables}:
+                del known[name]
+        return [table for table in tables if is_wanted(table) and self._needs_work(table)]
+
+    def compact(self, tables: Sequence[ShardTable], wait: Wait) -> Iterator[int]:
+        """Take one step at a time, and yield how many rows it has moved."""
+        self._steps.free(wait)  # This also ends the last row group, which may be among those to empty.
+        yield 0
+        unfreed: list[int] = []
+        for table in tables:
+            # A checkpoint ends a row group, and the small steps of a merge must not leave small ones to merge again.
+            least_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
+            for moved in self._move(table, wait):
+                yield moved
+                unfreed.append(moved)
+                if len(unfreed) >= _STEPS_PER_CHECKPOINT and sum(unfreed) >= least_rows:
+                    unfreed.clear()
+                    self._steps.free(wait)
+                    yield 0
+        if unfreed:
+            self._steps.free(wait)
+            yield 0
+
+    def _move(self, table: ShardTable, wait: Wait) -> Iterator[int]:
+        try:
+            if terms := self._sort_terms(table):
+                yield from self._sort(table, terms, wait)
+                return
+            for step in self._plan(table, self._located(table)):
+                yield self._steps.move(table.name, step, wait)
+        except ProgrammingError:  # DDL has changed the table.
+            return
+        except (IntegrityError, DataError) as error:
+            # The cause is a CHECK that depends on a setting, or DuckDB's foreign key.
+            self._history.refused[table.name] = error
+
+    def _sort(self, table: ShardTable, terms: _Terms, wait: Wait) -> Iterator[int]:
+        self.progress = 0.0
+        for _ in range(_PASSES):
+            last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
+            merges = [
+                Merge(table, [block for group in groups for block in blocks[group]])
+                for groups in partitioned(blocks, _FAN_IN)
+            ]
+            before, done, total = self.progress, 0, sum(merge.rows for merge in merges)
+            for merge in merges:
+                for moved in self._merge(table, merge, terms, wait):
+                    done += moved
+                    share = min(done / total, 1) / (1 if _is_last_pass(merges) else 2)
+                    self.progress = max(self.progress, before + (1 - before) * share)
+                    yield moved
+            if _is_last_pass(merges):
+                self._history.ordered[table.name] = terms, last_rowid + done
+                return
+
+    def _merge(self, table: ShardTable, merge: Merge, terms: _Terms, wait: Wait) -> Iterator[int]:
+        done = 0
+        # The rowids of a deleted tail are used again, so open blocks might never become empty.
+        while done < merge.rows and (step := self._next_step(merge)):
+            with self._store.key_maps.connect() as connection:
+                rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
+            done += (moved := self._steps.move(table.name, step, wait, Lowest(rows, order_by(terms))))
+            yield moved
+
+    def _next_step(self, merge: Merge) -> Step:
+        with self._store.key_maps.connect() as connection:
+            return merge.next_step(connection)
+
+    def _sort_terms(self, table: ShardTable) -> _Terms:
+        """Return the sort key of a table, or nothing if it has none or cannot be sorted in bounded steps."""
+        catalog = self._store.key_maps.catalog()
+        known = None if catalog is None else catalog.tables.get(table.key)
+        if known is None or table.name in self._history.refused:
+            return ()
+        is_unbounded = table.has_index and table.stored_rows > _UNBOUNDED_ROWS and not self._policy.sorts_all
+        return () if is_unbounded else sort_terms(known.sort_key, known.columns)
+
+    def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
+        """Return the blocks of the row groups that overlap too much, or are wasteful."""
+        groups = self._located(table)
+        with self._store.key_maps.connect() as connection:
+            blocks = blocks_by_group(connection, table, groups, terms)
+        chosen = set(
+            blocks if self._policy.sorts_all else to_merge(blocks, _MERGE_RATIO, policy.FULL_ROWS // 2)
+        )
+        for step in self._policy.steps(groups):
+            chosen.update(group for group in blocks if any(group.rowids.start in rowids for rowids in step))
+        return {group: own for group, own in blocks.items() if group in chosen}
+
+    def _located(self, table: ShardTable) -> list[RowGroup]:
+        with self._store.key_maps.connect() as connection:
+            return located(connection, table, row_groups(connection, table.name))
+
+    def _last_rowid(self, table: ShardTable) -> int:
+        with self._store.key_maps.connect() as connection:
+            return last_rowid_of(connection, table)
+
+    def _needs_work(self, table: ShardTable) -> bool:
+        try:
+            return self._is_wasteful(table) or self._is_unsorted(table)
+        except ProgrammingError:  # DDL has changed the table.
+            return False
+
+    def _is_unsorted(self, table: ShardTable) -> bool:
+        """Finding out takes a scan of the sort key, so half a row group must have been added since the last."""
+        if not (terms := self._sort_terms(table)) or self._policy.sorts_all:
+            return bool(terms)
+        last_rowid, (known, before) = (
+            self._last_rowid(table),
+            self._history.ordered.get(table.name, (terms, 0)),
+        )
+        if known == terms and abs(last_rowid - before) < policy.FULL_ROWS // 2:
+            return False
+        if self._blocks_to_merge(table, terms):
+            return True
+        self._history.ordered[table.name] = terms, last_rowid
+        return False
+
+    def _is_wasteful(self, table: ShardTable) -> bool:
+        checkpoints = self._store.checkpoints
+        with self._store.key_maps.connect() as connection:
+            dead = max(table.stored_rows - count_live(connection, table), 0)
+            if self._is_still_tidy(table, dead):
+                return False
+            groups = row_groups(connection, table.name)
+            is_due = self._policy.is_due(groups, dead / table.stored_rows)
+            groups = located(connection, table, groups) if is_due else []
+        if not all(group.live for group in groups) or self._plan(table, groups):
+            return True
+        self._history.tidy[table.name] = table.stored_rows, dead, checkpoints
+        return False
+
+    def _is_still_tidy(self, table: ShardTable, dead: int) -> bool:
+        """Only deletes make row groups sparse, and only checkpoints after appends make many small ones."""
+        if (before := self._history.tidy.get(table.name)) is None:
+            return False
+        has_more_dead = dead != before[1] and dead > self._policy.dead_share * table.stored_rows
+        return not has_more_dead and (table.stored_rows == before[0] or self._store.checkpoints == before[2])
+
+    def _plan(self, table: ShardTable, groups: Sequence[RowGroup]) -> list[Step]:
+        steps = self._policy.steps(groups)
+        if not steps or table.name in self._history.refused:
+            return []
+        with self._store.key_maps.connect() as connection:
+            is_whole = hides_rowid(connection, table.name)
+        if (is_whole or table.has_index) and sum(group.live for group in groups) > _UNBOUNDED_ROWS:
+            return []
+        return steps[:1] if is_whole else steps
+
+
+def _is_last_pass(merges: Sequence[Merge]) -> bool:
+    return len(merges) <= 1 and all(merge.is_exact for merge in merges)

@@ -1,0 +1,137 @@
+"""Measures the tables of a shard and their row groups.
+
+Writes go on meanwhile, so the results are estimates. That is harmless, since any range of rowids can be moved safely.
+All functions raise errors.Error.
+"""
+
+from __future__ import annotations
+
+import json
+from bisect import bisect_left
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import accumulate
+
+from ...lazy import dataclass
+from ...storage import duck, shard
+from .policy import RowGroup
+
+_BLOCK_BYTES = 1 << 18
+_RUN = 16
+"""How many row groups one probe tries to locate."""
+
+
+@dataclass(frozen=True, slots=True)
+class ShardTable:
+    """A table of DuckDB. key: its folded schema and name. stored_rows: includes deleted rows that are not freed."""
+
+    key: tuple[str, str]
+    name: str
+    columns: int
+    stored_rows: int
+    has_index: bool
+
+    @property
+    def source(self) -> str:
+        """The table for a FROM clause, with columns c0, c1, …, none of which can hide the rowid."""
+        return f"{self.name} AS t({', '.join(f'c{at}' for at in range(self.columns))})"
+
+
+def tables_on(connection: duck.Connection, number: int) -> list[ShardTable]:
+    """Return the tables of a shard that store rows, including duckraft's own."""
+    listed = duck.rows(
+        connection,
+        "SELECT schema_name, table_name, column_count, estimated_size, index_count > 0"
+        " FROM system.main.duckdb_tables() WHERE database_name = ? AND estimated_size > 0",
+        [shard.alias(number)],
+    )
+    return [
+        ShardTable((schema.lower(), name.lower()), shard.qualified(number, schema, name), *rest)
+        for schema, name, *rest in listed
+    ]
+
+
+def count_live(connection: duck.Connection, table: ShardTable) -> int:
+    """Return how many rows of a table are not deleted."""
+    return int(duck.rows(connection, f"SELECT system.main.count(*) FROM {table.name}")[0][0])
+
+
+def last_rowid_of(connection: duck.Connection, table: ShardTable) -> int:
+    """Return the highest rowid of a live row, or 0."""
+    return int(duck.rows(connection, f"SELECT system.main.max(rowid) FROM {table.source}")[0][0] or 0)
+
+
+def row_groups(connection: duck.Connection, table: str) -> list[RowGroup]:
+    """Return a table's row groups in order, with their sizes only. This reads no rows."""
+    listed = duck.rows(
+        connection,
+        "SELECT system.main.sum(count) FILTER (column_path = '[0, 0]'),"
+        # Small segments share a block with those of other row groups.
+        " system.main.count(DISTINCT block_id) FILTER (block_id >= 0 AND block_offset = 0)"
+        " + coalesce(system.main.sum(system.main.len(additional_block_ids)), 0)"
+        " FROM system.main.pragma_storage_info(?) GROUP BY row_group_id ORDER BY row_group_id ASC",
+        [table],
+    )
+    return [RowGroup(rows, max(blocks - 1, 0) * _BLOCK_BYTES, rows) for rows, blocks in listed if rows]
+
+
+def located(connection: duck.Connection, table: ShardTable, groups: Sequence[RowGroup]) -> list[RowGroup]:
+    """Return the row groups with their first rowids and their numbers of live rows."""
+    starts = _starts(connection, table, [group.rows for group in groups])
+    rowids = [range(start, start + group.rows) for start, group in zip(starts, groups, strict=True)]
+    return [
+        replace(group, start=start, live=min(live, group.rows))
+        for group, start, live in zip(groups, starts, live_rows(connection, table, rowids), strict=True)
+    ]
+
+
+def live_rows(
+    connection: duck.Connection, table: ShardTable, ranges: Sequence[range], scanned: Sequence[range] = ()
+) -> list[int]:
+    """Return how many rows each range of rowids has. scanned: their union, unless that is the whole table."""
+    lasts = [rowids[-1] for rowids in ranges]
+    counts = f"system.main.histogram(rowid, CAST('{sorted(lasts)}' AS BIGINT[]))"
+    live = (
+        duck.rows(connection, f"SELECT {counts} FROM {table.source} WHERE {among(scanned) or 'true'}")[0][0]
+        or {}
+    )
+    return [live.get(last, 0) for last in lasts]
+
+
+def among(ranges: Sequence[range]) -> str:
+    """Return the condition that a row's rowid is in one of some ranges."""
+    return " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in ranges)
+
+
+def _starts(connection: duck.Connection, table: ShardTable, sizes: Sequence[int]) -> list[int]:
+    """Find the first rowid of each row group. DuckDB does not list them, and freed row groups leave gaps."""
+    starts: list[int] = []
+    end = 0
+    while run := sizes[len(starts) : len(starts) + _RUN]:
+        bounds = list(accumulate(run, initial=_next_start(connection, table, end)))
+        count = len(run)
+        while count > 1 and _count_groups(connection, table, bounds[0], bounds[count - 1]) < count:
+            count //= 2
+        starts += bounds[:count]
+        end = bounds[count]
+    return starts
+
+
+def _next_start(connection: duck.Connection, table: ShardTable, end: int) -> int:
+    """Return where the row group begins that follows the one with this end."""
+    found = duck.rows(connection, f"SELECT rowid FROM {table.source} WHERE rowid >= {end} LIMIT 1")
+    live: int = found[0][0] if found else end
+    if live == end or _count_groups(connection, table, end, end):
+        return end
+    if not _count_groups(connection, table, end, live - 1):
+        return live
+    return end + bisect_left(
+        range(end, live), 1, key=lambda last: _count_groups(connection, table, end, last)
+    )
+
+
+def _count_groups(connection: duck.Connection, table: ShardTable, first: int, last: int) -> int:
+    """Return how many row groups have a rowid in a range, whether or not its row is deleted."""
+    scan = f"SELECT system.main.sum(rowid) FROM {table.source} WHERE rowid BETWEEN {first} AND {last}"
+    profile = json.loads(duck.rows(connection, f"EXPLAIN (ANALYZE, FORMAT JSON) {scan}")[0][1])
+    return int(profile["query"].get("total_row_groups_scanned", 0))

@@ -1,0 +1,215 @@
+"""Runs compaction for a database: in a throttled thread of its own, and at once for VACUUM and OPTIMIZE TABLE.
+
+The thread begins with a write, and ends when no shard has changed since its last pass, so an idle database has none.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...errors import Error, OperationalError, as_error
+from ...lazy import dataclass, logger
+from ...storage import interruption
+from ...storage.interruption import CancellableLock
+from ...threads import close_at_exit, start_thread
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ..store import ShardStore
+    from .rounds import ShardHistory
+    from .row_groups import ShardTable
+
+log = logger("duckraft.compaction")
+
+PERIOD_S = 5.0
+"""The time from a write to the first pass over the shards, and at least between two passes."""
+LONGEST_WAIT_S = 5.0
+"""A round yields to a snapshot that stays open for so long."""
+_SHORTEST_WAIT_S = 0.25
+_STEP_REST, _SURVEY_REST = 3, 9
+"""After a step, and after measuring the tables in a pass, the thread rests so many times as long as that took."""
+_LONGEST_REST_S = 60.0
+"""Also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
+_POLL_S, _POLL_SHARE = 0.002, 0.2
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """What VACUUM or OPTIMIZE TABLE asks for. tables: their keys. report: is told how much is done, from 0 to 1."""
+
+    tables: Collection[tuple[str, str]]
+    sorts_all: bool = False
+    report: Callable[[float], None] = lambda _: None
+
+    def part(self, index: int, count: int) -> Request:
+        """Return the request for one of several equal parts of the work."""
+        return Request(self.tables, self.sorts_all, lambda done: self.report((index + done) / count))
+
+
+class Compactor:
+    """The compaction of one database. It is safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self.moved_rows = 0
+        self.rounds = {"done": 0, "yielded": 0, "failed": 0}
+        self.busy_s = 0.0
+        """How long all steps have taken."""
+        self._gateway = gateway
+        self._transactions = gateway.transactions
+        self._lock = threading.Lock()
+        self._stepping = CancellableLock()
+        self._closing = threading.Event()
+        self._thread: threading.Thread | None = None
+        self._changed: set[int] = set()
+        self._histories: dict[int, ShardHistory] = {}
+        self._survey_s = 0.0
+        close_at_exit(self)
+
+    def wake(self, number: int) -> None:
+        """Have the next pass look at a shard. This never raises."""
+        if number in self._changed and self._thread is not None:
+            return
+        with self._lock, suppress(OperationalError):  # Without room for a thread, the next call tries again.
+            self._changed.add(number)
+            if self._thread is None and not self._closing.is_set():
+                self._thread = start_thread(self._run, name="duckraft-compactor", daemon=True)
+
+    def wake_for_sorted(self) -> None:
+        """Have the next pass look at the shards with sorted tables, which may be unsorted without a new write."""
+        for table in self._gateway.catalog.tables.values():
+            for number in table.homes if table.sort_key else ():
+                self.wake(number)
+
+    def close(self) -> None:
+        """End the thread, after the step that it is taking."""
+        with self._lock:
+            self._closing.set()
+            thread = self._thread
+        if thread is not None:
+            thread.join()
+
+    def vacuum(self, request: Request) -> list[str]:
+        """Compact tables now, and return why any were skipped. Raises errors.Error."""
+        from .rounds import ShardHistory
+
+        catalog, reasons = self._gateway.catalog, list[str]()
+        homes = {home for key in catalog.tables.keys() & request.tables for home in catalog.tables[key].homes}
+        for index, number in enumerate(sorted(homes)):
+            store, history = self._transactions.stores[number], ShardHistory()
+            store.memtable.flush()
+            if not self._compact(store, history, request.part(index, len(homes))):
+                return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
+            reasons += [_refusal(name, error) for name, error in history.refused.items()]
+        return reasons
+
+    def _run(self) -> None:
+        rest_s = 0.0
+        while not self._closing.wait(max(PERIOD_S, min(rest_s, _LONGEST_REST_S))):
+            with self._lock:
+                changed, self._changed = self._changed, set()
+                if not changed:
+                    self._thread = None
+                    return
+            self._survey_s, failed = 0.0, self.rounds["failed"]
+            for number in sorted(changed):
+                if not self._visit(number):
+                    self.wake(number)
+            rest_s = _SURVEY_REST * self._survey_s if failed == self.rounds["failed"] else _LONGEST_REST_S
+
+    def _visit(self, number: int) -> bool:
+        """Run an automatic round on a shard, and return whether it has finished."""
+        from .rounds import ShardHistory  # Late: most short-lived databases never get here.
+
+        supervisor = self._transactions.supervisor
+        store = self._transactions.stores.get(number)
+        if store is None or self._transactions.failure is not None or self._closing.is_set():
+            return True
+        if supervisor.is_down or time.monotonic() - supervisor.restarted_at_s < _LONGEST_REST_S:
+            return False
+        history = self._histories.setdefault(number, ShardHistory())
+        known = set(history.refused)
+        try:
+            return self._compact(store, history, None)
+        except Exception as error:  # A bug must show in the log, rather than end all compaction.
+            self.rounds["failed"] += 1
+            failure = as_error(error)
+            log.warning(
+                "could not compact shard %d: %s", number, failure.message, exc_info=failure is not error
+            )
+            return False
+        finally:
+            for name in history.refused.keys() - known:
+                log.warning("%s", _refusal(name, history.refused[name]))
+
+    def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
+        """Run a round, and return False if it has yielded. With a request, it does not rest."""
+        from .policy import AUTOMATIC, COMPLETE, EAGER
+        from .rounds import Round
+        from .steps import ShardBusyError, ShardSteps
+
+        def is_wanted(table: ShardTable) -> bool:
+            interruption.check()
+            if request is not None:
+                return table.key in request.tables
+            is_tiny = table.stored_rows < AUTOMATIC.small_groups
+            return not (is_tiny or steps.is_resharded(table.name) or self._closing.is_set())
+
+        steps = ShardSteps(self._transactions, store)
+        policy = AUTOMATIC if request is None else COMPLETE if request.sorts_all else EAGER
+        round_ = Round(store, steps, policy, history)
+        began_s = time.monotonic()
+        tables = round_.wasteful_tables(is_wanted)
+        self._survey_s += time.monotonic() - began_s
+        if not tables:
+            return True
+        try:
+            began_s = time.monotonic()
+            steps.outwait_snapshots(partial(self._wait, LONGEST_WAIT_S))
+            waited_s = time.monotonic() - began_s
+            # The next snapshots are likely to last about as long as those.
+            limit_s = (
+                min(_SHORTEST_WAIT_S + 2 * waited_s, LONGEST_WAIT_S) if request is None else LONGEST_WAIT_S
+            )
+            moves = round_.compact(tables, partial(self._wait, limit_s))
+            while (took_s := self._step(moves)) is not None:
+                if request is None:
+                    self._closing.wait(_STEP_REST * took_s)
+                else:
+                    request.report(round_.progress)
+        except ShardBusyError:
+            self.rounds["yielded"] += 1
+            return False
+        self.rounds["done"] += 1
+        return True
+
+    def _step(self, moves: Iterator[int]) -> float | None:
+        """Take the next step of a round, and return how long it took; None after the last."""
+        with self._stepping:
+            began_s = time.monotonic()
+            try:
+                moved = next(moves, None)
+            finally:
+                self.busy_s += (took_s := time.monotonic() - began_s)
+            self.moved_rows += moved or 0
+        return None if moved is None else took_s
+
+    def _wait(self, limit_s: float, is_ready: Callable[[], bool]) -> bool:
+        began_s = time.monotonic()
+        while not self._closing.is_set():
+            interruption.check()
+            if is_ready():
+                return True
+            if (waited_s := time.monotonic() - began_s) >= limit_s:
+                break
+            self._closing.wait(min(_POLL_S + _POLL_SHARE * waited_s, _SHORTEST_WAIT_S))
+        return False
+
+
+def _refusal(table: str, error: Error) -> str:
+    """Describe it without DuckDB's message, which may quote values."""
+    return f"A constraint keeps the rows of {table} from being rewritten ({error.sqlstate})."

@@ -1,0 +1,80 @@
+"""Decides which row groups of a sorted table compaction merges. It only computes.
+
+A *run* is a list of row groups whose key ranges do not overlap, so a lookup reads about one row group of each run. An
+unsorted row group is a run by itself. Smaller runs are merged into a larger one once they have a fixed share of its
+rows, which keeps both the number of runs and the number of times that a row is rewritten logarithmic.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right, insort
+from collections.abc import Iterable, Sequence
+
+from ...lazy import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Zone:
+    """Consecutive rowids, with the number of their live rows and the bounds of their keys as comparable bytes."""
+
+    rowids: range
+    rows: int
+    low: bytes
+    high: bytes
+
+
+def rows_in(zones: Iterable[Zone]) -> int:
+    """Return how many live rows some zones have."""
+    return sum(zone.rows for zone in zones)
+
+
+def joined(zones: Sequence[Zone]) -> Zone:
+    """Return the smallest zone that includes all of these."""
+    rowids = range(min(zone.rowids.start for zone in zones), max(zone.rowids.stop for zone in zones))
+    return Zone(rowids, rows_in(zones), min(zone.low for zone in zones), max(zone.high for zone in zones))
+
+
+def runs_of(groups: Iterable[Zone]) -> list[list[Zone]]:
+    """Return the fewest runs that have these row groups, the smallest first."""
+    runs: list[list[Zone]] = []
+    for group in sorted(groups, key=lambda group: (group.low, group.high)):
+        # The run that ends closest is most likely the one that this row group was written with.
+        at = bisect_right(runs, group.low, key=_end)
+        run = runs.pop(at - 1) if at else []
+        run.append(group)
+        insort(runs, run, key=_end)
+    return sorted(runs, key=rows_in)
+
+
+def to_merge(groups: Iterable[Zone], ratio: float, least_rows: int) -> list[Zone]:
+    """Return the row groups that should become one run, if any.
+
+    The part of a run that smaller runs overlap is merged with them if they have at least `least_rows` rows, and it has
+    at most `ratio` times as many.
+    """
+    smaller, *others = runs_of(groups) or [[]]
+    due = 0
+    for run in others:
+        hull = joined(smaller)
+        overlapped = [group for group in run if group.low < hull.high and hull.low < group.high]
+        smaller += overlapped
+        if overlapped and hull.rows >= least_rows and rows_in(overlapped) <= ratio * hull.rows:
+            due = len(smaller)
+    return smaller[:due]
+
+
+def partitioned(groups: Iterable[Zone], fan_in: int) -> list[list[Zone]]:
+    """Divide row groups among the merges of one pass, each of at most `fan_in` runs.
+
+    If that takes several merges, another pass has to follow, and a run that has most of the rows is left for it.
+    """
+    runs = runs_of(groups)
+    count = math.ceil(len(runs) / fan_in)
+    if count > 1 and rows_in(runs[-1]) > sum(map(rows_in, runs[:-1])):
+        runs.pop()
+    return [[group for run in runs[first::count] for group in run] for first in range(count)]
+
+
+def _end(run: Sequence[Zone]) -> bytes:
+    return run[-1].high

@@ -1,0 +1,188 @@
+"""The two steps of compaction on a shard: moving rows, and the checkpoint that frees empty row groups.
+
+A step runs only while no other DuckDB transaction may write the shard. It waits for the transactions that have pinned
+it, discards the staged writes of prepared transactions, excludes replay and commits by the shard's mutex, and holds
+back the memtable, into which point writes and batches go on committing. A step that cannot begin in time does nothing.
+This module has no clock or thread of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from ...errors import IntegrityError, invariant
+from ...lazy import dataclass
+from ...storage import duck, interruption, shard
+from ...storage.table_info import generated_columns
+from ...types import quote_identifier
+from ..store import ShardStore
+from ..transactions import Transactions
+from .policy import Step
+from .row_groups import among, row_groups
+
+Wait = Callable[[Callable[[], bool]], bool]
+"""Waits a limited time for a condition, and returns whether it holds."""
+
+_MOVED = 'temp.main."duckraft moved"'
+_CHOSEN = 'temp.main."duckraft chosen"'
+_ATTEMPTS = 3
+_ALL_ROWS = [range(duck.FIRST_NEW_ROW)]
+
+
+class ShardBusyError(Exception):
+    """A step has yielded to transactions, readers, a backup or resharding."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lowest:
+    """Restricts a step to so many of its rows, the first by an ORDER BY clause, and appends them in that order."""
+
+    rows: int
+    order: str
+
+
+class ShardSteps:
+    """One thread at a time takes steps in a database. The methods raise ShardBusyError or errors.Error."""
+
+    def __init__(self, transactions: Transactions, store: ShardStore) -> None:
+        self._transactions = transactions
+        self._store = store
+        self._identity = shard.qualified(store.number, "duckraft", "identity")
+
+    def move(self, table: str, step: Step, wait: Wait, lowest: Lowest | None = None) -> int:
+        """Delete these rows of a table and append them again, and return how many there were."""
+        store, shared = self._store, self._transactions
+        with self._without_writers(wait), store.mutex:
+            self._check()
+            store.memtable.flush()
+            with (
+                store.memtable.pinned(),
+                store.mutex.admitting_write_sets(),
+                store.key_maps.connect() as connection,
+            ):
+                count = _begin_move(connection, table, step, lowest)
+                with shared.memory.reserve(), shared.gate.committing(), shared.watches.unchanged():
+                    self._check()
+                    _require(not self.is_resharded(table))
+                    with interruption.undisturbed(), store.key_maps.committing():
+                        duck.execute(connection, "COMMIT")
+        return count
+
+    def is_resharded(self, table: str) -> bool:
+        """Return whether resharding, whose cursor is a rowid, may be reading a table. Some tasks name no tables."""
+        number = self._store.number
+        return any(
+            not watch.tables or table.lower() in (shard.qualified(number, *key) for key in watch.tables)
+            for watch in self._transactions.watches.all
+        )
+
+    def free(self, wait: Wait) -> None:
+        """Write a checkpoint that frees the row groups without live rows.
+
+        DuckDB does that only if no snapshot is older than the end of the last transaction, even of one that has only
+        read. So new scans wait until the running ones have ended. Point reads go on, and may spoil an attempt.
+        """
+
+        def drain() -> None:
+            self._mark()
+            _require(wait(self._is_mark_passed))
+
+        with self._without_writers(wait):
+            self._store.checkpoint()  # This leaves little to write while scans wait.
+            self._transactions.pins.pause_scans()
+            attempts = (self._store.checkpoint(before_writing=drain) for _ in range(_ATTEMPTS))
+            _require(any(is_written and self._is_mark_freed() for is_written in attempts))
+
+    def outwait_snapshots(self, wait: Wait) -> None:
+        """Wait until the snapshots that are open now have ended. Unlike a step, this delays no session for long."""
+
+        def is_passed() -> bool:
+            with self._store.mutex:
+                self._check()
+                return self._is_mark_passed()
+
+        with self._store.mutex:
+            self._check()
+            self._transactions.staged.discard()
+            self._mark()
+        _require(wait(is_passed))
+
+    @contextmanager
+    def _without_writers(self, wait: Wait) -> Iterator[None]:
+        pins, number = self._transactions.pins, self._store.number
+        with pins.refusing(number):
+            _require(wait(lambda: not pins.is_pinned(number)))
+            self._check()
+            self._transactions.staged.discard()
+            yield
+
+    def _check(self) -> None:
+        """Yield to a copy of the file, and to a large prepared load."""
+        shared = self._transactions
+        self._store.check()
+        _require(not (self._store.is_being_copied or shared.staged.defers_checkpoint()))
+
+    def _mark(self) -> None:
+        """Replace the shard's identity row. DuckDB keeps the old version for as long as an older snapshot is open."""
+        with self._store.key_maps.connect() as connection, self._store.memory.reserve():
+            _begin_move(connection, self._identity, _ALL_ROWS)
+            duck.clean_up(connection, "COMMIT")
+
+    def _is_mark_freed(self) -> bool:
+        with self._store.key_maps.connect() as connection:
+            return len(row_groups(connection, self._identity)) == 1
+
+    def _is_mark_passed(self) -> bool:
+        """DuckDB does not list its snapshots, but a new unique index takes a retained version for a duplicate."""
+        with self._store.key_maps.connect() as connection, self._store.memory.reserve():
+            duck.execute(connection, "BEGIN")
+            try:
+                duck.execute(connection, f"CREATE UNIQUE INDEX probe ON {self._identity} (shard)")
+            except IntegrityError:
+                return False
+            finally:
+                duck.clean_up(connection, "ROLLBACK")
+        return True
+
+
+def hides_rowid(connection: duck.Connection, table: str) -> bool:
+    """Return whether a table has a column named rowid, so that any step moves all its rows. Raises errors.Error."""
+    return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
+
+
+def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Lowest | None = None) -> int:
+    """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
+    duck.execute(connection, "BEGIN")
+    described = duck.rows(connection, f"DESCRIBE {table}")
+    generated = generated_columns(connection, table, described)
+    aliases = {name: f"c{at}" for at, (name, *_) in enumerate(described)}
+    stored = [name for name in aliases if name not in generated]
+    source, values = (
+        f"{table} AS t({', '.join(aliases.values())})",
+        ", ".join(aliases[name] for name in stored),
+    )
+    condition, order = among(step), "ORDER BY rowid ASC"
+    if hides_rowid(connection, table):
+        condition, lowest = "true", None
+    if lowest is not None:
+        # Only the keys of the other rows are sorted. For a constant limit DuckDB would use a heap, which is slower.
+        chosen = f"SELECT rowid FROM {source} WHERE {condition} {lowest.order} LIMIT (SELECT {lowest.rows})"
+        duck.execute(connection, f"CREATE TEMP TABLE {_CHOSEN}(id) AS {chosen}")
+        condition, order = f"({condition}) AND rowid IN (FROM {_CHOSEN})", lowest.order
+    duck.execute(
+        connection, f"CREATE TEMP TABLE {_MOVED} AS SELECT {values} FROM {source} WHERE {condition} {order}"
+    )
+    ((deleted,),) = duck.rows(connection, f"DELETE FROM {table} WHERE {condition}")
+    names = ", ".join(map(quote_identifier, stored))
+    ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) FROM {_MOVED}")
+    invariant(deleted == inserted, "compaction appends the rows that it deletes")
+    duck.execute(connection, f"DROP TABLE {_MOVED}")
+    if lowest is not None:
+        duck.execute(connection, f"DROP TABLE {_CHOSEN}")
+    return int(inserted)
+
+
+def _require(may_go_on: bool) -> None:
+    if not may_go_on:
+        raise ShardBusyError

@@ -1,0 +1,102 @@
+"""Rules that need no query: all frequent ones while all is well, and none that is true."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from duckraft.engine.admin.measurements import machine
+from duckraft.engine.admin.measurements.inactive_alerts import moot_alerts
+from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.database import Database
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
+from duckraft.engine.monitoring.alerts.conditions import Conditions
+from duckraft.engine.session import Session
+from duckraft.engine.transactions.transaction import State
+from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
+from tests.engine.replication.in_process import wait_for
+
+Trouble = Callable[[FakeCluster], None]
+
+
+def of_replicas(**changes: object) -> Trouble:
+    def befall(cluster: FakeCluster) -> None:
+        cluster.members |= {name: replace(cluster.members[name], **changes) for name in ("n2", "n3")}
+
+    return befall
+
+
+def of_cluster(**changes: object) -> Trouble:
+    return lambda cluster: vars(cluster).update(changes)
+
+
+def assert_found(database: Database, *keys: str) -> None:
+    """These rules are true, and not moot."""
+    conditions = Conditions(lambda _: database.session())
+    assert [key for key in keys if not conditions.look(BUILT_IN[key]).is_true] == []
+    assert moot_alerts(database.gateway).isdisjoint(keys)
+
+
+def test_a_cluster_that_is_well_needs_no_frequent_query(database: Database) -> None:
+    database.gateway.cluster = FakeCluster()
+    frequent = {key for key, rule in BUILT_IN.items() if rule.for_ms < 60_000}
+    assert frequent <= moot_alerts(database.gateway) <= BUILT_IN.keys()
+
+
+@pytest.mark.parametrize(
+    ("trouble", "keys"),
+    [
+        (of_cluster(has_quorum=False), "no_quorum"),
+        (of_cluster(without_primary_s=2.0), "no_quorum no_primary"),
+        (of_cluster(lag_s=10.5), "replication_lag"),
+        (of_replicas(is_present=False), "node_down no_replica_in_sync"),
+        (of_replicas(health=50, ailments=("it is slow",)), "node_unwell"),
+        (of_replicas(ailments=("the disk is full", "available memory is low")), "disk_full memory_low"),
+        (of_replicas(clock_ahead_s=-2.5), "clock_skew"),
+    ],
+)
+def test_trouble_of_a_cluster_is_not_moot(database: Database, trouble: Trouble, keys: str) -> None:
+    database.gateway.cluster = cluster = FakeCluster()
+    trouble(cluster)
+    assert_found(database, *keys.split())
+
+
+def test_a_machine_without_memory_is_not_moot(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(machine, "free_share", lambda: 0.001)
+    assert_found(database, "memory_low")
+
+
+def test_what_groups_may_have_is_not_moot(database: Database) -> None:
+    cluster = database.gateway.cluster = FakeCluster()
+    database.gateway.groups = groups = FakeGroups(cluster)
+    GroupRecords(cluster.store).create("west", ["n1"])
+    groups.lost = {"west"}
+    assert_found(database, "group_without_primary")
+    assert moot_alerts(database.gateway).isdisjoint({"lock_wait", "transaction_in_doubt"})
+
+
+def test_a_transaction_in_doubt_is_not_moot(database: Database, session: Session) -> None:
+    session.execute("BEGIN")
+    (transaction,) = database.gateway.transactions.active.values()
+    transaction.state = State.IN_DOUBT
+    assert_found(database, "transaction_in_doubt")
+    transaction.state = State.ACTIVE
+
+
+@pytest.mark.slow
+def test_a_lock_is_moot_until_somebody_waits_for_it(database: Database, session: Session) -> None:
+    session.execute("CREATE TABLE t AS SELECT 1 AS a")
+    session.execute("BEGIN")
+    session.execute("UPDATE t SET a = 2")
+    assert "lock_wait" in moot_alerts(database.gateway)
+    with database.session() as other:
+        waiting = threading.Thread(target=lambda: other.execute("UPDATE t SET a = 3"))
+        waiting.start()
+        wait_for(lambda: not all(lock.granted for lock in database.monitoring.locks()))
+        moot = moot_alerts(database.gateway)
+        session.execute("COMMIT")
+        waiting.join()
+    assert "lock_wait" not in moot

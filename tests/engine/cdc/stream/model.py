@@ -1,0 +1,144 @@
+"""Random changes, and a subscriber who is cut off again and again: it must see the states that the tables had.
+
+python -m tests.engine.cdc.stream.model FIRST_SEED COUNT
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections import Counter
+from contextlib import closing, suppress
+from itertools import groupby
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, InternalError, ProgrammingError
+from duckraft.engine.session import Session
+from duckraft.engine.storage.returning import texts
+from tests.replay.workload import Workload, definitions
+
+State = dict[str, Counter]
+
+_NEGATIVE_ZERO = re.compile(r"-0\.0\b")
+"""DuckDB's UPDATE may leave 0.0 where this was to be written, and on a copy it may not."""
+
+
+def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False) -> int:
+    """One round. Returns how many states were compared."""
+    random = Random(seed)
+    workload = Workload(random, random.choice((1, 2, 3)))
+    names = [table.name for table in workload.tables]
+    database = Database.open(folder / "data", threads=2)
+    try:
+        session = database.session()
+        for sql in (*definitions(workload.tables), f"SET GLOBAL archive = '{folder / 'archive'}'"):
+            session.execute(sql).close()
+        captured = f" OF {', '.join(names)}" * is_captured
+        start = session.execute(f"SUBSCRIBE POSITION{captured}").fetchall()[0][0]
+        states = [_state(database, names)]
+        for _ in range(steps):
+            if random.random() < 0.02:
+                database.close()
+                database = Database.open(folder / "data", threads=2)
+                session = database.session()
+            _run(session, _step(random, workload))
+            states.append(_state(database, names))
+        seen = _follow(database.session(), names, start, random)
+    finally:
+        database.close()
+    expected, got = ([state for state, _ in groupby(some)] for some in (states, seen))
+    for at, (one, other) in enumerate(zip(expected, got, strict=False)):
+        wrong = {name: (one[name] - other[name], other[name] - one[name]) for name in names}
+        assert one == other, f"seed {seed}, state {at}: (missing, too many) {wrong}"
+    assert len(got) == len(expected), f"seed {seed}"
+    return len(got)
+
+
+def _step(random: Random, workload: Workload) -> list:
+    """What commits once, or not at all."""
+
+    def some() -> list:
+        return [workload.change() for _ in range(random.randint(1, 2))]
+
+    table, made = random.choice(workload.tables).name, f"made_{random.randrange(10**6)}"
+    define = random.choice(
+        (f"CREATE TABLE {made} (a INT)", f"ALTER TABLE {table} ALTER n TYPE INT USING n + 1")
+    )
+    end = random.choice(("COMMIT", "COMMIT", "ROLLBACK"))
+    forms = (
+        (30, lambda: [workload.change()]),
+        (4, lambda: ["BEGIN", *some(), *some(), end]),
+        (2, lambda: ["BEGIN", *some(), define, *some(), end]),
+        (1, lambda: ["BEGIN", *some(), "SAVEPOINT s", define, *some(), "ROLLBACK TO s", *some(), end]),
+        (1, lambda: ["BEGIN", *some(), "PREPARE TRANSACTION 'p'", f"{end} PREPARED 'p'"]),
+        (1, lambda: [define]),
+        (1, lambda: [f"ALTER TABLE {table} SHARD BY HASH (k) SHARDS {random.randint(1, 4)}"]),
+        (0.5, lambda: [f"CREATE OR REPLACE TABLE {table} AS FROM {table} WHERE k % 5 > 0"]),
+        (0.5, lambda: ["BACKUP"]),
+    )
+    return random.choices([form for _, form in forms], [weight for weight, _ in forms])[0]()
+
+
+def _run(session: Session, statements: list) -> None:
+    try:
+        for one in statements:
+            session.execute(*((one,) if isinstance(one, str) else one)).close()
+    except InternalError:
+        raise
+    except Error:
+        with suppress(Error):
+            session.execute("ROLLBACK").close()
+
+
+def _state(database: Database, names: list[str]) -> State:
+    with database.session() as session:
+        session.execute("SET TimeZone = 'UTC'")
+        return {name: Counter(map(_image, session.execute(f"FROM {name}", arrow=texts))) for name in names}
+
+
+def _image(values) -> str:
+    return _NEGATIVE_ZERO.sub("0.0", repr(tuple(values)))
+
+
+def _follow(session: Session, names: list[str], position: str, random: Random) -> list[State]:
+    """The states behind all transactions, as a subscriber has them who keeps only what was told whole."""
+    seen: list[State] = []
+    snapshot = " WITH SNAPSHOT"
+    while True:
+        sql = f"SUBSCRIBE TO {', '.join(names)} FROM ?{snapshot} UNTIL NOW"
+        state = {name: Counter() if snapshot else seen[-1][name].copy() for name in names}
+        try:
+            with closing(session.execute(sql, [position], arrow=texts)) as result:
+                places = {
+                    name: [at for at, one in enumerate(result.columns) if one.name.startswith(f"{name}.")]
+                    for name in names
+                }
+                for row in result:
+                    table, kind = row[3:5]
+                    assert row[0] > position or kind == "progress" or snapshot, "it has come before"
+                    if table is not None:
+                        image = _image(row[at] for at in places[table])
+                        state[table][image] += -1 if kind in ("delete", "update_old") else 1
+                        assert state[table][image] >= 0, f"{row} was not there"
+                    else:
+                        position, snapshot = row[0], ""
+                        seen.append({name: +rows for name, rows in state.items()})
+                    if not snapshot and random.random() < (0.08 if table is None else 0.002):
+                        break
+                else:
+                    return seen
+        except ProgrammingError as error:
+            if error.sqlstate != "42P16":
+                raise
+            position, snapshot = error.detail.split("'")[1], " WITH SNAPSHOT"
+
+
+if __name__ == "__main__":
+    first, count = map(int, sys.argv[1:])
+    for number in range(first, first + count):
+        with TemporaryDirectory(prefix="duckraft-stream-") as temporary:
+            states = check(number, Path(temporary), is_captured=number % 4 > 0)
+            sys.stdout.write(f"seed {number}: {states} states\n")

@@ -1,0 +1,72 @@
+"""Accounts over two groups, and a till in the database that has the catalog: together they have `TOTAL`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.executor.remote.group_sessions import GroupSessions
+from duckraft.engine.session import Session
+from tests.engine.cluster.distributed.in_process import InProcess
+
+GROUPS = ("east", "west")
+TOTAL = 300
+BALANCES = "SELECT (SELECT sum(cash) FROM till), sum(balance) FILTER (place = 'e'), sum(balance) FILTER (place = 'w')"
+BALANCES += " FROM accounts"
+
+
+@contextmanager
+def bank() -> Iterator[Database]:
+    """Each of the three has 100."""
+    with (
+        Database.open(None, shards=2, threads=1) as east,
+        Database.open(None, shards=2, threads=1) as west,
+        Database.open(None, shards=2, threads=1) as home,
+    ):
+        home.gateway.groups = InProcess({"east": east, "west": west})
+        with home.session() as session:
+            session.execute(
+                "CREATE TABLE accounts (place VARCHAR, id INTEGER, balance INTEGER) SHARD BY DIRECTORY (place)"
+                " (SHARD 0 VALUES ('e', 'e2'), SHARD 1 VALUES ('w', 'w2')) ON GROUPS (east, west)"
+            )
+            session.execute("INSERT INTO accounts VALUES ('e', 1, 100), ('w', 2, 100)")
+            session.execute("CREATE TABLE till (id INTEGER PRIMARY KEY, cash INTEGER)")
+            session.execute("INSERT INTO till VALUES (1, 100)")
+        yield home
+
+
+def add(session: Session, place: str, amount: int) -> None:
+    """place: `e`, `w` or `till`."""
+    if place == "till":
+        session.execute("UPDATE till SET cash = cash + ? WHERE id = 1", [amount])
+    else:
+        session.execute("UPDATE accounts SET balance = balance + ? WHERE place = ?", [amount, place])
+
+
+def transfer(session: Session, source: str, target: str) -> None:
+    """Move 10 in a transaction."""
+    session.execute("BEGIN")
+    add(session, source, -10)
+    add(session, target, 10)
+    session.execute("COMMIT")
+
+
+def balances(session: Session) -> tuple[int, ...]:
+    """Of the till, east and west, by one query."""
+    return session.execute(BALANCES).fetchall()[0]
+
+
+def once_let_go(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
+    """Have something happen when the next query has its moment, and has read nothing yet."""
+    let_go, waiting = GroupSessions.let_go, [action]
+
+    def and_then(sessions: GroupSessions, group: str) -> bool:
+        is_whole = let_go(sessions, group)
+        if group == GROUPS[-1] and waiting:
+            waiting.pop()()
+        return is_whole
+
+    monkeypatch.setattr(GroupSessions, "let_go", and_then)

@@ -1,0 +1,112 @@
+"""Groups whose databases are in the process of the test."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+import pyarrow as pa
+
+from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
+from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
+from duckraft.engine.database import Database
+from duckraft.engine.executor import fencing
+from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.shuffle_output import fetched
+from duckraft.engine.gateway.services.groups import GroupState
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.parser.statement import Statement
+from duckraft.engine.storage.rows import HANDED_IN
+
+
+class InProcess:
+    """As `services/groups.py` has it."""
+
+    def __init__(self, databases: dict[str, Database]) -> None:
+        self.databases = databases
+        self.nodes = 1
+        """How many of each group can be read. All show the one database."""
+        self.opened: list[_Session] = []
+
+    def names(self) -> list[str]:
+        return list(self.databases)
+
+    def are_untroubled(self) -> bool:
+        return False
+
+    def states(self) -> list[GroupState]:
+        return [
+            GroupState(name, (f"{name}1", f"{name}2"), f"{name}1", (f"{name}1",)) for name in self.names()
+        ]
+
+    def open_session(self, group: str, client: Client, _timeout_s: float) -> Any:
+        as_node = replace(client, user="", identity="", node="coordinator")  # As `NodeGroups` does.
+        self.opened.append(_Session(self.databases[group], as_node))
+        return self.opened[-1]
+
+    def replicas(self, group: str) -> list[str]:
+        return [f"{group}{number}" for number in range(1, self.nodes + 1)]
+
+    def open_reader(self, group: str, node: str, client: Client) -> Any:
+        self.opened.append(session := _Session(self.databases[group], client))
+        session.node = node
+        return session
+
+
+class _Session:
+    """A session that takes rows ahead of a statement, as those between nodes do."""
+
+    takes_rows = True
+    node = ""
+    """At which it was opened for reads."""
+
+    def __init__(self, database: Database, client: Client) -> None:
+        self._session = database.session(client)
+        self._rows: list[pa.RecordBatch] = []
+        self._load: LoadStream | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._session, name)
+
+    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+        if self._load is not None and rows is not None:
+            self._load.put(rows)
+            return
+        self._abort_load()
+        self._rows = [] if rows is None else [*self._rows, rows]
+
+    def begin_load(self, sql: str, parameters: Any) -> None:
+        execute = partial(self._session.execute, sql, parameters)
+        self._load = LoadStream(self._session.context, execute, self._reader(sql))
+
+    def end_load(self) -> int:
+        load, self._load = self._load, None
+        return load.finish()
+
+    def _abort_load(self) -> None:
+        load, self._load = self._load, None
+        if load is not None:
+            load.abort()
+
+    def close(self) -> None:
+        self._abort_load()
+        self._session.close()
+
+    def offer(self, sql: str, parameters: Any, *, is_dealt: bool) -> Any:
+        result = self._session.execute(sql, parameters, arrow=exactly)
+        return offer(result, self._session.context.gateway.scratch.path, is_dealt=is_dealt)
+
+    def take(self, sql: str, offers: Any, part: int) -> None:
+        self._session.execute(sql, None, fetched(one.pieces(part) for one in offers)).close()
+
+    def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
+        self._abort_load()
+        rows = self._reader(sql) if HANDED_IN in sql else None
+        return self._session.execute(sql, parameters, rows, arrow=arrow)
+
+    def _reader(self, sql: str) -> pa.RecordBatchReader:
+        fencing.check(self._session.context, Statement(sql))
+        rows, self._rows = self._rows, []
+        return pa.RecordBatchReader.from_batches(rows[0].schema, rows)

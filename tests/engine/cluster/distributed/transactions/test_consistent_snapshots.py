@@ -1,0 +1,201 @@
+"""What a session sees of several groups belongs to one moment."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, OperationalError, SerializationError
+from duckraft.engine.session import Session
+from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
+from tests.engine.cluster.distributed.bank import add, once_let_go, transfer
+from tests.engine.cluster.distributed.in_process import InProcess, _Session
+
+pytestmark = pytest.mark.slow
+
+GROUPS = ("east", "north", "west")
+ACCOUNTS = 30
+
+
+@pytest.fixture
+def home() -> Iterator[Database]:
+    groups = {name: Database.open(None, shards=2) for name in GROUPS}
+    with Database.open(None, shards=2) as database:
+        database.gateway.groups = InProcess(groups)
+        session = database.session()
+        session.execute(
+            "CREATE TABLE accounts (id BIGINT PRIMARY KEY, balance BIGINT) ON GROUPS (east, north, west)"
+        )
+        session.execute(f"INSERT INTO accounts SELECT range, 100 FROM range({ACCOUNTS})")
+        yield database
+    for one in groups.values():
+        one.close()
+
+
+def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
+    home: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hold, calls = CommitHolds.hold, itertools.count()
+
+    def second_fails(holds: CommitHolds, duration_s: float) -> Hold:
+        if next(calls) != 1:
+            return hold(holds, duration_s)
+        with holds.committing():
+            return hold(holds, 0.0)
+
+    monkeypatch.setattr(CommitHolds, "hold", second_fails)
+    assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
+    assert next(calls) == 2 + len(GROUPS)
+
+
+@pytest.mark.parametrize(
+    ("fails", "is_explicit", "statement"),
+    [
+        ("HOLD COMMITS", False, "SELECT sum(balance) FROM accounts"),
+        ("BEGIN", True, "UPDATE accounts SET balance = 0 WHERE id = 1"),
+    ],
+)
+def test_a_statement_that_is_cancelled_as_a_group_begins_leaves_no_transaction_there(
+    home, monkeypatch, fails, is_explicit, statement
+):
+    execute, waiting = _Session.execute, [OperationalError("canceling statement", sqlstate="57014")]
+
+    def cancelled_late(session, sql, *arguments, **options):
+        result = execute(session, sql, *arguments, **options)
+        if fails in sql and waiting:
+            raise waiting.pop()
+        return result
+
+    monkeypatch.setattr(_Session, "execute", cancelled_late)
+    session = home.session()
+    if is_explicit:
+        session.execute("BEGIN")
+    with pytest.raises(OperationalError, match="canceling statement"):
+        session.execute(statement).fetchall()
+    if is_explicit:
+        session.execute("ROLLBACK")
+    session.execute("UPDATE accounts SET balance = balance + 1 WHERE id = 1")
+    for reader in (session, home.session()):
+        assert reader.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + 1,)]
+
+
+@pytest.mark.parametrize(
+    ("after", "statement", "added"),
+    [
+        ("COMMIT", "UPDATE accounts SET balance = balance + 1", ACCOUNTS),
+        ("COMMIT PREPARED", "UPDATE accounts SET balance = balance + 1", ACCOUNTS),
+        ("COMMIT", "INSERT INTO accounts SELECT 100 + range, 1 FROM range(1000)", 1000),
+        ("UPDATE", "UPDATE accounts SET balance = balance + 1 WHERE id = 1", 1),
+    ],
+)
+def test_a_cancel_after_a_group_has_committed_does_not_fail_the_write(
+    home, monkeypatch, after, statement, added
+):
+    execute, session, cancels = _Session.execute, home.session(), []
+
+    def cancelling(there, sql, *arguments, **options):
+        result = execute(there, sql, *arguments, **options)
+        if re.search(rf"\b{after}\b", sql) and not cancels:
+            cancels.append(session.cancel())
+        return result
+
+    monkeypatch.setattr(_Session, "execute", cancelling)
+    session.execute(statement)
+    assert cancels
+    assert session.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + added,)]
+
+
+def test_nobody_sees_half_of_a_transaction(home: Database) -> None:
+    is_over = threading.Event()
+
+    def transfer(first: int) -> int:
+        """Take from one account, give to the next, until it is over; how often."""
+        session, count = home.session(), 0
+        while not is_over.is_set():
+            source = (first + count) % ACCOUNTS
+            try:
+                session.execute("BEGIN")
+                for account, amount in sorted([(source, -1), ((source + 7) % ACCOUNTS, 1)]):
+                    session.execute(
+                        "UPDATE accounts SET balance = balance + ? WHERE id = ?", [amount, account]
+                    )
+                session.execute("COMMIT")
+                count += 1
+            except Error:
+                session.execute("ROLLBACK")
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        running = [pool.submit(transfer, first) for first in (0, 11)]
+        try:
+            session = home.session()
+            for _ in range(30):
+                assert session.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
+            session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            before = session.execute("SELECT * FROM accounts WHERE id = 1").fetchall()
+            total = session.execute("SELECT sum(balance) FROM accounts").fetchall()
+            assert total == [(100 * ACCOUNTS,)]
+            assert session.execute("SELECT * FROM accounts WHERE id = 1").fetchall() == before
+            session.execute("COMMIT")
+        finally:
+            is_over.set()
+        assert sum(one.result() for one in running) > 0
+
+
+def set_balance(session: Session, account: int, balance: int) -> None:
+    session.execute("UPDATE accounts SET balance = ? WHERE id = ?", [balance, account])
+
+
+def total(session: Session) -> int:
+    return session.execute("SELECT sum(balance) FROM accounts").fetchall()[0][0]
+
+
+def test_repeatable_read_sees_all_groups_as_of_its_first_statement(home: Database) -> None:
+    session, other = home.session(), home.session()
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    set_balance(session, 0, 0)
+    for account in range(1, ACCOUNTS):
+        set_balance(other, account, 0)
+    assert total(session) == 100 * (ACCOUNTS - 1)
+    with pytest.raises(SerializationError):
+        set_balance(session, 1, 1)
+    session.execute("ROLLBACK")
+    assert total(session) == 100
+
+
+def test_read_committed_sees_what_others_have_committed_and_its_own(home: Database) -> None:
+    session, other = home.session(), home.session()
+    session.execute("BEGIN")
+    assert total(session) == 100 * ACCOUNTS
+    set_balance(other, 1, 0)
+    assert total(session) == 100 * (ACCOUNTS - 1)
+    set_balance(session, 0, 0)
+    set_balance(other, 2, 0)
+    assert total(session) == 100 * (ACCOUNTS - 3)
+    session.execute("ROLLBACK")
+    assert total(session) == 100 * (ACCOUNTS - 2)
+
+
+def test_read_committed_sees_one_moment_also_when_it_has_changed_groups(
+    bank: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    session, other = bank.session(), bank.session()
+    found = "SELECT balance FROM accounts ORDER BY id"
+    session.execute("BEGIN")
+    session.execute("INSERT INTO accounts VALUES ('e2', 3, 1)")
+    session.execute("INSERT INTO accounts VALUES ('w2', 4, 1)")
+    transfer(other, "e", "w")
+    once_let_go(monkeypatch, lambda: transfer(other, "e", "w"))
+    assert session.execute(found).fetchall() == [(90,), (110,), (1,), (1,)]
+    assert session.execute("SELECT balance FROM accounts WHERE place = 'e'").fetchall() == [(80,)]
+    add(session, "w", 1)
+    assert session.execute(found).fetchall() == [(80,), (121,), (1,), (1,)]
+    transfer(other, "till", "e")
+    session.execute("COMMIT")
+    assert other.execute(found).fetchall() == [(90,), (121,), (1,), (1,)]

@@ -1,0 +1,200 @@
+"""Commits over groups whose coordinator goes away in the middle."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from duckraft.engine.cluster.distributed.transactions.two_phase_commit import forget_decisions, settle_group
+from duckraft.engine.database import Database
+from duckraft.engine.errors import (
+    Error,
+    NotShownError,
+    OperationalError,
+    QueryCanceledError,
+    SerializationError,
+)
+from duckraft.engine.executor.remote.group_sessions import GroupSessions, sessions_of
+from duckraft.engine.session import Session
+from tests.engine.cluster.distributed.in_process import InProcess
+from tests.engine.two_nodes import Node
+
+pytestmark = pytest.mark.slow
+
+GROUPS = ("east", "north", "west")
+
+
+class Gone(BaseException):
+    """The coordinator ends here."""
+
+
+@pytest.fixture
+def home() -> Iterator[Database]:
+    groups = {name: Database.open(None, shards=2) for name in GROUPS}
+    with Database.open(None, shards=2) as database:
+        database.gateway.groups = InProcess(groups)
+        database.session().execute("CREATE TABLE t (id BIGINT PRIMARY KEY) ON GROUPS (east, north, west)")
+        yield database
+    for one in groups.values():
+        one.close()
+
+
+def settle(session: Session) -> int:
+    return sum(settle_group(sessions_of(session.context), group, older_than_s=0) for group in GROUPS)
+
+
+def count(session: Session) -> int:
+    return session.execute("SELECT count(*) FROM t").fetchall()[0][0]
+
+
+@pytest.mark.parametrize(
+    ("last", "rows"),
+    [
+        ("PREPARE TRANSACTION", 0),
+        ("INSERT INTO group_decisions", 0),
+        ("COMMIT", 100),
+        ("COMMIT PREPARED", 100),
+    ],
+)
+def test_what_it_has_left_is_settled_as_the_deciding_group_says(
+    home: Database, monkeypatch: pytest.MonkeyPatch, last: str, rows: int
+) -> None:
+    execute, end = GroupSessions.execute, GroupSessions.end
+
+    def and_then_goes(run):
+        def step(sessions, group, sql, *more, **named):
+            result = run(sessions, group, sql, *more, **named)
+            if sql == last or (last != "COMMIT" and sql.startswith(last)):
+                sessions.close()
+                raise Gone
+            return result
+
+        return step
+
+    with monkeypatch.context() as patched:
+        patched.setattr(GroupSessions, "execute", and_then_goes(execute))
+        patched.setattr(GroupSessions, "end", and_then_goes(end))
+        with pytest.raises(Gone):
+            home.session().execute("INSERT INTO t SELECT * FROM range(100)")
+    session = home.session()
+    settle(session)
+    assert count(session) == rows
+    session.execute("DELETE FROM t")  # Nobody has a lock any more.
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    assert count(session) == 100
+    assert settle(session) == 0
+
+
+def test_a_commit_that_the_deciding_group_cannot_show_is_one(
+    home: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    end = GroupSessions.end
+
+    def and_cannot_show_it(sessions: GroupSessions, group: str, sql: str) -> None:
+        end(sessions, group, sql)
+        if sql == "COMMIT":
+            raise NotShownError("the change is committed, but cannot be shown: the disk is full")
+
+    session = home.session()
+    session.execute("BEGIN")
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    with monkeypatch.context() as patched:
+        patched.setattr(GroupSessions, "end", and_cannot_show_it)
+        with pytest.raises(NotShownError):
+            session.execute("COMMIT")
+    settle(session)
+    assert count(session) == 100
+
+
+def test_a_commit_that_was_stopped_leaves_nothing_to_the_next_statement(
+    home: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def stop(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    session = home.session()
+    session.execute("BEGIN")
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    with monkeypatch.context() as patched:
+        patched.setattr(GroupSessions, "execute", stop)
+        with pytest.raises(KeyboardInterrupt):
+            session.execute("COMMIT")
+    session.execute("INSERT INTO t VALUES (1000)")
+    assert count(session) == 1
+
+
+def test_a_transaction_that_is_ended_from_outside_gives_up_its_locks(home: Database) -> None:
+    session, other = home.session(), home.session()
+    session.execute("BEGIN")
+    session.execute("INSERT INTO t VALUES (1), (2), (3)")
+    session.end_transaction(QueryCanceledError("it takes too long"))
+    other.execute("SET lock_timeout = '20s'")
+    other.execute("INSERT INTO t VALUES (1), (2), (3)")
+    with pytest.raises(QueryCanceledError, match="it takes too long"):
+        session.execute("INSERT INTO t VALUES (4)")
+    session.execute("ROLLBACK")
+    assert count(session) == 3
+
+
+@pytest.mark.parametrize("group", GROUPS)
+def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -> None:
+    session = home.session()
+    session.execute("BEGIN")
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    with pytest.raises(Error):
+        sessions_of(session.context).execute(group, "SELECT nosuch")
+    with pytest.raises(OperationalError):
+        session.execute("COMMIT")
+    assert count(session) == 0
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
+@pytest.mark.parametrize("writes", [True, False])
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary(
+    home: Database, writes: bool, is_noticed: bool
+) -> None:
+    session, west = home.session(), home.gateway.groups.databases["west"]
+    session.execute("CREATE TABLE seen (id BIGINT) ON GROUPS (west)")
+    node = west.gateway.cluster = Node(west, west)
+    session.execute("SET consistency = 'weak'")
+    session.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    session.execute("SELECT count(*) FROM seen").fetchall()
+    if writes:
+        session.execute("INSERT INTO t VALUES (1)")
+        assert "west" not in sessions_of(session.context).changed
+    if is_noticed:
+        sessions_of(session.context).open("west").close()
+    else:
+        node.is_deposed = True
+    with pytest.raises(SerializationError, match="nothing was committed"):
+        session.execute("COMMIT")
+    west.gateway.cluster = None
+    assert not session.in_transaction
+    assert count(session) == 0
+
+
+def test_a_primary_that_is_in_doubt_answers_no_constraint_check(home: Database) -> None:
+    session, west = home.session(), home.gateway.groups.databases["west"]
+    session.execute("CREATE TABLE parent (id INT PRIMARY KEY) ON GROUPS (west)")
+    session.execute("CREATE TABLE child (p INT REFERENCES parent) ON GROUPS (east)")
+    session.execute("INSERT INTO parent VALUES (1)")
+    west.gateway.cluster = Node(west, west, is_deposed=True)
+    with pytest.raises(SerializationError):
+        session.execute("INSERT INTO child VALUES (1)")
+    west.gateway.cluster = None
+    assert session.execute("FROM child").fetchall() == []
+
+
+def test_decisions_are_forgotten_when_they_were_seen_before_whatever_clocks_say(home: Database) -> None:
+    session, east = home.session(), home.gateway.groups.databases["east"].session()
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    known = forget_decisions(sessions_of(session.context), GROUPS, {})
+    session.execute("DELETE FROM t")
+    east.execute("UPDATE group_decisions SET decided_at = '2000-01-01'")
+    left = forget_decisions(sessions_of(session.context), GROUPS, known)
+    assert len(known["east"]) == len(left["east"]) == 1
+    assert {name for (name,) in east.execute("SELECT id FROM group_decisions").fetchall()} == left["east"]
+    assert left["east"] != known["east"]

@@ -1,0 +1,23 @@
+"""A client is told no address that would mean another machine to it."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.cluster.partitions.addresses import reachable
+
+
+@pytest.mark.parametrize(
+    ("listened", "host", "is_beside", "expected"),
+    [
+        (["127.0.0.1:5433"], "127.0.0.1", True, "127.0.0.1:5433"),
+        (["127.0.0.1:5433"], "192.0.2.1", False, None),
+        (["localhost:5433", "[::1]:5433", "192.0.2.7:6000"], "192.0.2.1", False, "192.0.2.7:6000"),
+        (["0.0.0.0:5433"], "db1.example.org", False, "db1.example.org:5433"),
+        (["[::]:5433"], "[2001:db8::1]", False, "[2001:db8::1]:5433"),
+        (["0.0.0.0:5433"], "127.0.0.1", False, None),
+        (["unix:/run/duckraft"], "192.0.2.1", True, None),
+    ],
+)
+def test_which_address_is_told(listened, host, is_beside, expected):
+    assert reachable(listened, host, is_beside=is_beside) == expected

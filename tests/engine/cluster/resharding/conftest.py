@@ -1,0 +1,34 @@
+"""Databases with and without groups, and what their tests ask of tables that move."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from duckraft.engine.cluster.resharding import mover, planning, runner
+from duckraft.engine.database import Database
+from tests.engine.cluster.distributed.in_process import InProcess
+
+
+@pytest.fixture(autouse=True)
+def brisk(monkeypatch) -> None:
+    """Small tables take several pieces, and nothing waits for long."""
+    monkeypatch.setattr(planning, "_PIECE_ROWS", 200)
+    monkeypatch.setattr(mover, "SHARE", 0.9)
+    monkeypatch.setattr(runner, "_FOLLOW_S", 0.02)
+
+
+@pytest.fixture
+def groups() -> Iterator[dict[str, Database]]:
+    databases = {name: Database.open(None, shards=2) for name in ("east", "west", "north")}
+    yield databases
+    for database in databases.values():
+        database.close()
+
+
+@pytest.fixture
+def home(groups) -> Iterator[Database]:
+    with Database.open(None, shards=2) as database:
+        database.gateway.groups = InProcess(groups)
+        yield database

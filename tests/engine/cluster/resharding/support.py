@@ -1,0 +1,97 @@
+"""What tests of moving rows share."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from duckraft.engine.cluster.resharding.sites import Sites
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.gateway.shards.definitions import estimated_rows
+from duckraft.engine.gateway.shards.names import shard_table
+from duckraft.engine.session import Session
+from duckraft.engine.storage import duck
+
+RANGES = "RANGE (id) (VALUES LESS THAN (300), (600), MAXVALUE)"
+
+
+def filled(database: Database, clause: str = "SHARD BY HASH (id) SHARDS 2", name: str = "t") -> Session:
+    """A session, and a table of a thousand rows."""
+    session = database.session()
+    session.execute(f"CREATE TABLE {name} (id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR) {clause}")
+    session.execute(f"INSERT INTO {name} SELECT i, i % 10, 'x' || i FROM range(1000) r(i)")
+    return session
+
+
+def rows(session: Session, sql: str = "FROM t ORDER BY ALL") -> list:
+    return session.execute(sql).fetchall()
+
+
+def state(session: Session, task: int = 1) -> str:
+    return rows(session, f"SELECT state FROM duckraft.tasks WHERE task = {task}")[0][0]
+
+
+def until(holds: Callable[[], object]) -> None:
+    ends_at = time.monotonic() + 60
+    while not holds():
+        assert time.monotonic() < ends_at
+        time.sleep(0.01)
+
+
+def refused(session: Session, sql: str) -> Error:
+    with pytest.raises(Error) as raised:
+        session.execute(sql)
+    return raised.value
+
+
+def check_placed(database: Database, name: str = "t") -> None:
+    """Each row is on the shard that its key tells, also inside of groups."""
+    one = database.catalog.grouped.get(("main", name))
+    if one is not None:
+        for group in set(one.groups):
+            there = database.gateway.groups.databases[group]
+            check_placed(there, name)
+            if one.table.shard_key:
+                keys = (
+                    there.session().execute(f"SELECT {', '.join(one.table.shard_key)} FROM {name}").fetchall()
+                )
+                assert {one.groups[one.table.strategy.shard_of(key)] for key in keys} <= {group}
+        return
+    table = database.catalog.table("main", name)
+    with database.gateway.asking() as connection:
+        for shard in range(table.strategy.shard_count if table.shard_key else 0):
+            keys = duck.rows(
+                connection, f"SELECT {', '.join(table.shard_key)} FROM {shard_table(table, shard)}"
+            )
+            assert {table.strategy.shard_of(key) for key in keys} <= {shard}
+
+
+def files_with(database: Database, name: str = "t") -> set[int]:
+    """The files that have a table of this name, be it in use or not."""
+    with database.gateway.asking() as connection:
+        return {file for file, _, known in estimated_rows(connection) if known == name}
+
+
+@contextmanager
+def held_before(monkeypatch, request: str, nth: int = 1) -> Iterator[Callable[[], None]]:
+    """Tasks stand still before they ask this for the nth time, until the block ends. Gives what waits for that."""
+    reached, going_on, count, ask = threading.Event(), threading.Event(), [0], Sites.ask
+
+    def asking(sites, site, name, *arguments):
+        if name == request and sites.task:
+            count[0] += 1
+            if count[0] == nth:
+                reached.set()
+                assert going_on.wait(60)
+        return ask(sites, site, name, *arguments)
+
+    monkeypatch.setattr(Sites, "ask", asking)
+    try:
+        yield lambda: until(reached.is_set)
+    finally:
+        going_on.set()

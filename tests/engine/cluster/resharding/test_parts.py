@@ -1,0 +1,44 @@
+"""Parts are shared out among groups."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+
+import pytest
+
+from duckraft.engine.cluster.resharding.parts import evened, shared_out
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_alike_parts_are_even_and_few_move(seed):
+    chance = random.Random(seed)
+    before = [chance.choice("abcd") for _ in range(chance.randrange(5, 200))]
+    groups = chance.sample("abcdef", chance.randrange(1, 6))
+
+    after = shared_out(before, groups)
+
+    had, has = Counter(before), Counter(after)
+    assert set(has) == set(groups)
+    assert max(has.values()) - min(has.values()) <= 1
+    moved = sum(old != new for old, new in zip(before, after, strict=True))
+    assert moved == sum((has - had).values())
+
+
+def test_a_new_group_gets_parts_of_all_hashes():
+    after = shared_out(list("ab" * 64), "abc")
+    assert [after[start : start + 32].count("c") for start in range(0, 128, 32)] == [12, 10, 10, 10]
+
+
+@pytest.mark.parametrize(
+    ("before", "groups", "rows", "expected"),
+    [
+        ("aaa", "ab", [3, 3, 4], "aab"),
+        ("abc", "ab", [5, 1, 2], "abb"),
+        ("ab", "ab", [100, 1], "ab"),
+        ("aab", "ab", [100, 2, 90], "aab"),
+        ("aa", "ab", [0, 0], "aa"),
+    ],
+)
+def test_ranges_move_where_that_evens_them_much(before, groups, rows, expected):
+    assert "".join(evened(before, groups, rows)) == expected

@@ -1,0 +1,56 @@
+"""No ROLLBACK is stopped by a CHECK that rows have passed once."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.database import Database
+from tests.engine.commands.ddl.transactional.migration import left_over, run
+from tests.engine.gateway.support import error_of, rows
+
+pytestmark = pytest.mark.sql("embedded", "server")  # Distributed tables roll DDL back in another way.
+
+AT_NINE = ("CREATE TABLE t (a TIMESTAMPTZ CHECK (hour(a) = 9))", "INSERT INTO t VALUES ('2020-01-01 09:00')")
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ("SET GLOBAL TimeZone = 'UTC'", "SET TimeZone = 'Asia/Tokyo'", *AT_NINE),
+        (
+            *(
+                "CREATE MACRO ok(x) AS x > 0",
+                "CREATE TABLE t (a INTEGER CHECK (ok(a)))",
+                "INSERT INTO t VALUES (1)",
+            ),
+            "CREATE OR REPLACE MACRO ok(x) AS x > 5",
+        ),
+        (
+            "CREATE TABLE t (a TEXT, g INTEGER AS (a::INTEGER))",
+            "INSERT INTO t VALUES ('1')",
+            "UPDATE t SET a = 'x'",
+        ),
+    ],
+)
+def test_a_table_that_could_not_be_filled_again_is_not_changed(
+    database: Database, statements: tuple[str]
+) -> None:
+    session = database.session()
+    run(
+        session,
+        "CREATE TABLE fine (a INTEGER CHECK (a > 0), b AS (nullif(a, 1)))",
+        "INSERT INTO fine VALUES (1)",
+    )
+    run(session, *statements, "BEGIN", "DROP TABLE fine")
+    error = error_of(session, "DROP TABLE t")
+    assert (error.sqlstate, "not be reinserted" in error.detail) == ("25001", True)
+    run(session, "ROLLBACK", "DROP TABLE t")
+
+
+def test_rows_come_back_if_it_turns_out_later(database: Database, caplog: pytest.LogCaptureFixture) -> None:
+    session = database.session()
+    run(session, "SET GLOBAL TimeZone = 'UTC'", *AT_NINE, "BEGIN", "DROP TABLE t")
+    run(database.session(), "SET GLOBAL TimeZone = 'Asia/Tokyo'")
+    run(session, "ROLLBACK")
+    assert (rows(session, "SELECT count(*) FROM t"), left_over(database)) == ([(1,)], [])
+    assert 'restored table "t" without CHECK' in caplog.text

@@ -1,0 +1,89 @@
+"""The table of the cluster's settings: what they take, and what nodes make of the texts."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.consensus.coordination.cluster_settings import (
+    SETTINGS,
+    Balancer,
+    ClusterSettings,
+    ReplicationMode,
+    Setting,
+    checked,
+    replication,
+    with_defaults,
+)
+from duckraft.engine.errors import ProgrammingError
+
+
+@pytest.mark.parametrize("setting", SETTINGS.values(), ids=lambda setting: setting.name)
+def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
+    assert checked({}, setting.name, setting.default) == setting.default == checked({}, setting.name, None)
+
+
+@pytest.mark.parametrize(
+    ("given", "kept", "mode", "replicas"),
+    [
+        ("sync", "sync", ReplicationMode.SYNC, 0),
+        (" ASYNC ", "async", ReplicationMode.ASYNC, 0),
+        ("semi sync", "semi sync (1)", ReplicationMode.SEMI_SYNC, 1),
+        ("SEMI SYNC (2)", "semi sync (2)", ReplicationMode.SEMI_SYNC, 2),
+        ("semi_sync(12)", "semi sync (12)", ReplicationMode.SEMI_SYNC, 12),
+    ],
+)
+def test_a_replication_mode_is_read_however_it_is_written(
+    given: str, kept: str, mode: ReplicationMode, replicas: int
+) -> None:
+    assert checked({}, "Replication_Mode", given) == kept
+    assert replication(ClusterSettings.of({"replication_mode": kept}).replication_mode) == (mode, replicas)
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "sqlstate"),
+    [
+        ("nosuch", "1", "42704"),
+        ("replication_mode", "semi sync (0)", "22023"),
+        ("replication_mode", "sync (1)", "22023"),
+        ("replication_mode", "", "22023"),
+        ("heartbeat_interval", "soon", "22023"),
+        ("heartbeat_interval", "0", "22023"),
+        ("heartbeat_interval", "11s", "22023"),
+        ("failure_timeout", "250ms", "22023"),
+        ("heartbeat_interval", "200ms", "22023"),
+        ("replica_lag_limit", "1ms", "22023"),
+        ("read_balancer", "random", "22023"),
+        ("alert_webhook", "ftp://pond.example", "22023"),
+        ("alert_webhook", "https://pond.example:port/", "22023"),
+        ("alert_webhook", "https://[pond/", "22023"),
+        ("alert_webhook", "https://pond.example/a\nb", "22023"),
+    ],
+)
+def test_what_a_setting_cannot_be_is_refused_with_what_it_can(name: str, value: str, sqlstate: str) -> None:
+    with pytest.raises(ProgrammingError) as caught:
+        checked({}, name, value)
+    assert caught.value.sqlstate == sqlstate
+    assert caught.value.hint
+
+
+def test_a_value_must_fit_those_that_are_set() -> None:
+    assert checked({"failure_timeout": "1s"}, "heartbeat_interval", "200ms") == "200ms"
+    with pytest.raises(ProgrammingError, match="3 times"):
+        checked({"heartbeat_interval": "200ms", "failure_timeout": "1s"}, "failure_timeout", None)
+
+
+def test_durations_are_seconds_for_those_that_wait() -> None:
+    found = ClusterSettings.of({"absence_timeout": "1min", "replica_lag_limit": "1500ms"})
+    assert (found.absence_timeout_s, found.replica_lag_limit_s) == (60.0, 1.5)
+    assert (found.heartbeat_interval_s, found.failure_timeout_s) == (0.1, 0.5)
+    assert ClusterSettings.of({}).replica_lag_limit_s is None
+
+
+def test_what_a_newer_version_has_set_counts_as_not_set() -> None:
+    known = with_defaults({"replication_mode": "by moonlight", "moon": "full", "absence_timeout": "7s"})
+    assert known == {name: one.default for name, one in SETTINGS.items()} | {"absence_timeout": "7s"}
+
+
+def test_a_balancer_is_read_however_it_is_written() -> None:
+    kept = checked({}, "read_balancer", "Least_Connections")
+    assert ClusterSettings.of({"read_balancer": kept}).read_balancer is Balancer.LEAST_CONNECTIONS

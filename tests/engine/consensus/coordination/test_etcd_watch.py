@@ -1,0 +1,87 @@
+"""What watches ask of an etcd that others use as well, or that refuses them."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from duckraft.engine.consensus.coordination import etcd_watch
+from duckraft.engine.consensus.coordination.etcd import EtcdStore
+from duckraft.engine.consensus.coordination.etcd_answers import Stream
+from duckraft.engine.consensus.coordination.etcd_gateway import Gateway
+from duckraft.engine.consensus.coordination.etcd_watch import Watches
+from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
+from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.subjects import next_change
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:
+    """It tells watches how far it has come every 50 ms, not every ten minutes."""
+    with pytest.MonkeyPatch.context() as patched:
+        for name in (
+            "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL",
+            "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL",
+        ):
+            patched.setenv(name, "50ms")
+        with etcd_cluster(tmp_path_factory.mktemp("etcd"), 1) as (member,):
+            yield member
+
+
+@pytest.fixture
+def asked_from(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """The revisions from which streams were asked for."""
+    revisions, stream = list[int](), Gateway.stream
+
+    def noted(gateway: Gateway, path: str, body: Mapping[str, Any], begin_s: float) -> Stream:
+        revisions.append(body["create_request"]["start_revision"])
+        return stream(gateway, path, body, begin_s)
+
+    monkeypatch.setattr(Gateway, "stream", noted)
+    return revisions
+
+
+def test_an_idle_watch_keeps_its_stream_and_never_reads_what_others_have_changed(
+    member: EtcdMember, asked_from: list[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(etcd_watch, "QUIET_S", 0.01)
+    looks, answers = list[str](), Gateway.answers
+    monkeypatch.setattr(Gateway, "answers", lambda self, url: looks.append(url) or answers(self, url))
+    with (
+        EtcdStore([member.url], namespace=b"one/") as store,
+        EtcdStore([member.url], namespace=b"two/") as other,
+        store.watch(b"", first := store.list(b"").revision + 1) as watch,
+    ):
+        assert isinstance(watch, etcd_watch.EtcdWatch)
+        revisions = [other.put(b"k", b"") for _ in range(10)]
+        until(lambda: watch._next > revisions[-1] and len(looks) >= 3)
+        assert asked_from == [first]
+        assert watch.stream is not None
+        watch.stream.close()  # As a network may.
+        until(lambda: len(asked_from) == 2)
+        assert asked_from[1] > revisions[-1]
+        revision = store.put(b"k", b"")
+        assert next_change(watch).revision == revision
+
+
+def test_a_watch_that_is_refused_says_why_and_asks_ever_more_seldom(
+    member: EtcdMember, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    pauses = list[float]()
+    monkeypatch.setattr(etcd_watch.EtcdWatch, "_pause", lambda _, pause_s=0.0: pauses.append(pause_s))
+    with (
+        closing(Gateway([member.url])) as gateway,
+        closing(Watches(gateway)) as watches,
+        caplog.at_level(logging.WARNING, "duckraft.coordination"),
+    ):
+        watches.begin(b"", {"key": "Yg==", "range_end": "YQ=="}, 1)
+        until(lambda: len(pauses) > 6)
+    assert pauses[:7] == [1.0, 2.0, 4.0, 8.0, 16.0, 30.0, 30.0]
+    (told,) = caplog.messages
+    assert "watcher range is empty" in told

@@ -1,0 +1,38 @@
+"""Somebody is told of what changes in a store, whatever happens to that."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.mirror import Mirror
+from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
+from duckraft.engine.errors import StoreUnavailableError
+from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.subjects import Faulty
+
+from .test_mirror import values
+
+
+def test_the_latest_value_is_told_however_often_that_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.mirror_thread._PAUSE_S", 0.001)
+    store, told = Faulty(LocalStore()), list[dict[bytes, bytes]]()
+
+    def take(value: dict[bytes, bytes]) -> None:
+        told.append(value)
+        if len(told) < 3:
+            raise StoreUnavailableError("away")
+        if value == {b"a": b"2"}:
+            raise ValueError("of a newer version")
+
+    store.cut = True
+    with closing(KeptMirror("test", lambda: Mirror(store, b"", values), take)):
+        store.cut = False
+        until(lambda: told == [{}] * 3)
+        store.put(b"a", b"2")
+        until(lambda: told[-1] == {b"a": b"2"})
+        store.put(b"a", b"3")
+        until(lambda: told[-1] == {b"a": b"3"})
+    assert len(told) == 5

@@ -1,0 +1,19 @@
+"""Whose keys they are."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.ownership import claim, owner
+from duckraft.engine.errors import ProgrammingError
+
+
+def test_who_founds_a_cluster_may_begin_anew_and_nobody_else() -> None:
+    with LocalStore() as store:
+        assert owner(store) is None
+        cluster = claim(store, "one")
+        assert claim(store, "one") == owner(store) == cluster
+        with pytest.raises(ProgrammingError) as caught:
+            claim(store, "two")
+        assert caught.value.sqlstate == "22023"

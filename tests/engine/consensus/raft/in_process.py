@@ -1,0 +1,140 @@
+"""Nodes in one process, joined by a transport that hands bytes from one to the other, and can be cut."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from duckraft.engine.consensus.raft.disk_log import DiskLog
+from duckraft.engine.consensus.raft.membership import Membership
+from duckraft.engine.consensus.raft.node import Node, StateMachine
+
+T = TypeVar("T")
+
+
+class Sum:
+    """A state machine that adds up numbers and answers with the sum.
+
+    A command is a number, or a number and a name: of those with the same name only the first counts.
+    """
+
+    def __init__(self) -> None:
+        self.total = 0
+        self._named: set[str] = set()
+
+    def apply(self, command: bytes) -> bytes:
+        number, _, name = command.decode().partition(" ")
+        if not name or name not in self._named:
+            self.total += int(number)
+            self._named.add(name)
+        return b"%d" % self.total
+
+    def snapshot(self) -> bytes:
+        return json.dumps([self.total, *self._named]).encode()
+
+    def restore(self, snapshot: bytes) -> None:
+        self.total, *named = json.loads(snapshot)
+        self._named = set(named)
+
+
+class InProcess:
+    """The network: every node that is in `nodes` can be reached, unless its number is in `cut`."""
+
+    def __init__(self) -> None:
+        self.nodes: dict[int, Node] = {}
+        self.cut: set[int] = set()
+
+    def transport_of(self, sender: int) -> _Link:
+        return _Link(self, sender)
+
+
+class _Link:
+    def __init__(self, network: InProcess, sender: int) -> None:
+        self._network = network
+        self._sender = sender
+
+    def send(self, to: int, message: bytes, *, in_order: bool) -> None:
+        network = self._network
+        if not network.cut & {self._sender, to} and to in network.nodes:
+            network.nodes[to].receive(message)
+
+
+class Nodes:
+    """A cluster of nodes with their disks under `path`. Also a context manager, which closes them all."""
+
+    def __init__(
+        self,
+        path: Path,
+        count: int,
+        *,
+        machine: Callable[[], StateMachine] = Sum,
+        tick_s: float = 0.02,
+        compact_entries: int = 10_000,
+    ) -> None:
+        self.network = InProcess()
+        self.machines: dict[int, StateMachine] = {}
+        self._path = path
+        self._machine = machine
+        self._tick_s = tick_s
+        self._compact_entries = compact_entries
+        self._first = Membership(frozenset(range(1, count + 1)))
+        for number in range(1, count + 1):
+            self.start(number)
+
+    def __enter__(self) -> Nodes:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for number in list(self.network.nodes):
+            self.stop(number)
+
+    def start(self, number: int) -> Node:
+        """Start a node, or start it again; one that is no first member begins without members."""
+        first = self._first if number in self._first.voters else Membership()
+        disk = DiskLog.open(self._path / f"n{number}", cluster="test", server=number, first=first)
+        self.machines[number] = machine = self._machine()
+        node = Node(
+            number,
+            disk,
+            machine,
+            self.network.transport_of(number),
+            tick_s=self._tick_s,
+            compact_entries=self._compact_entries,
+        )
+        self.network.nodes[number] = node
+        node.start()
+        return node
+
+    def stop(self, number: int) -> None:
+        self.network.nodes.pop(number).close()
+
+    def bear_silence(self, failure_s: float) -> None:
+        """From now on the nodes take others for dead that are silent for so long."""
+        for node in self.network.nodes.values():
+            node._driver.set_times(2 * self._tick_s, failure_s)
+
+    def leader(self) -> Node:
+        """Wait for a leader that can be reached, and that the other nodes know."""
+        return wait_for(self._known_leader)
+
+    def _known_leader(self) -> Node | None:
+        reached = [node for number, node in self.network.nodes.items() if number not in self.network.cut]
+        views = {(status.leader, status.term) for status in (node.status() for node in reached)}
+        if len(views) == 1:
+            ((leader, _),) = views
+            if leader in self.network.nodes and leader not in self.network.cut:
+                return self.network.nodes[leader]
+        return None
+
+
+def wait_for(found: Callable[[], T | None]) -> T:
+    """Wait until this is true, and return it."""
+    deadline_s = time.monotonic() + 60
+    while not (result := found()):
+        assert time.monotonic() < deadline_s, "waited in vain"
+        threading.Event().wait(0.005)
+    return result

@@ -1,5 +1,0 @@
-"""Databases to ask."""
-
-from tests.engine.pg_catalog.support import ask as ask
-from tests.engine.pg_catalog.support import empty as empty
-from tests.engine.pg_catalog.support import shop as shop

@@ -1,0 +1,104 @@
+"""ON CONFLICT about keys that no shard has."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.session import Session
+from tests.engine.gateway.support import error_of, rows
+
+pytestmark = pytest.mark.sql
+
+
+def fill(session: Session) -> None:
+    """No shard has any key of it."""
+    session.execute("CREATE TABLE t (a INT UNIQUE, b VARCHAR UNIQUE, n BIGINT)")
+    session.execute("INSERT INTO t VALUES (1, 'x', 0)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
+
+
+def test_a_row_that_is_left_out_keeps_no_other_away(session: Session) -> None:
+    listed = "(1, 'y', 1), (2, 'y', 2), (2, 'z', 3), (3, 'z', 4), (NULL, NULL, 5), (NULL, NULL, 6)"
+    assert rows(session, f"INSERT OR IGNORE INTO t VALUES {listed} RETURNING n") == [(2,), (4,), (5,), (6,)]
+
+
+def test_only_the_key_that_is_named_is_resolved(session: Session) -> None:
+    assert (
+        error_of(session, "INSERT INTO t VALUES (2, 'x', 1) ON CONFLICT (a) DO NOTHING").sqlstate == "23505"
+    )
+    assert error_of(session, "INSERT OR REPLACE INTO t VALUES (1, 'x', 1)").sqlstate == "42000"
+    session.execute("ALTER TABLE t DROP CONSTRAINT t_b_key")
+    session.execute("INSERT OR REPLACE INTO t (a, n) VALUES (1, 7), (2, 8)")
+    assert rows(session, "FROM t ORDER BY a") == [(1, "x", 7), (2, None, 8)]
+
+
+@pytest.mark.internals
+def test_any_user_names_constraints_and_expressions(database: Database, session: Session) -> None:
+    session.execute("CREATE TABLE own (id INT PRIMARY KEY)")
+    session.execute("CREATE UNIQUE INDEX folded ON t (lower(b))")
+    session.execute("CREATE USER bob")
+    session.execute("GRANT ALL ON t, own TO bob")
+    bob = database.session(Client("bob", "postgres", "127.0.0.1:1", "test"))
+    for target in ("ON CONSTRAINT t_a_key", "(lower(b))"):
+        bob.execute(f"INSERT INTO t VALUES (1, 'X', 0) ON CONFLICT {target} DO UPDATE SET n = t.n + 1")
+    assert rows(bob, "FROM t") == [(1, "x", 2)]
+    assert (
+        bob.execute("INSERT INTO own VALUES (1), (1) ON CONFLICT ON CONSTRAINT own_pkey DO NOTHING").rowcount
+        == 1
+    )
+    assert (
+        error_of(bob, "INSERT INTO own VALUES (1) ON CONFLICT ON CONSTRAINT no DO NOTHING").sqlstate
+        == "42704"
+    )
+
+
+@pytest.mark.internals
+@pytest.mark.parametrize("prefix", ["", "WITH unused AS (SELECT 1) "])
+def test_it_can_be_described_and_prepared(session: Session, prefix: str) -> None:
+    sql = f"{prefix}INSERT INTO t (a, b) VALUES ($1, $2) ON CONFLICT (b) DO UPDATE SET n = n + $3 WHERE excluded.a > $4"
+    described = session.describe(f"{sql} RETURNING n")
+    assert described.parameters == ("INTEGER", "VARCHAR", "BIGINT", "INTEGER")
+    assert [(column.name, column.type) for column in described.columns] == [("n", "BIGINT")]
+    session.execute(f"PREPARE upsert AS {sql}")
+    session.execute("EXECUTE upsert (5, 'x', 3, 0)")
+    assert rows(session, "FROM t") == [(1, "x", 3)]
+
+
+def test_a_column_may_be_qualified_by_its_schema(session: Session) -> None:
+    upsert = "INSERT INTO main.t VALUES (2, 'x', 0) ON CONFLICT (b) DO UPDATE SET n = main.t.a + 5"
+    assert rows(session, f"{upsert} WHERE main.t.b = 'x' RETURNING main.t.n") == [(6,)]
+    assert rows(session, "WITH w AS (UPDATE main.t SET n = 7 RETURNING main.t.n) FROM w") == [(7,)]
+
+
+def test_a_table_of_the_same_name_does_not_capture_a_qualified_column(session: Session) -> None:
+    session.execute("CREATE SCHEMA other")
+    session.execute("CREATE TABLE other.t AS SELECT 9 AS a")
+    upsert = "INSERT INTO t VALUES (2, 'x', 0) ON CONFLICT (b) DO UPDATE SET n ="
+    assert rows(session, f"{upsert} main.t.a + (SELECT max(other.t.a) FROM other.t) RETURNING n") == [(10,)]
+    assert error_of(session, f"{upsert} (SELECT main.t.a FROM other.t)").sqlstate == "42P01"
+
+
+@pytest.mark.parametrize(
+    ("index", "target"),
+    [
+        ("(lower((b)::text))", "(lower(b))"),
+        ("(lower(b))", "(lower(CAST(u.b AS VARCHAR)))"),
+        ("(n) WHERE ((b)::text = 'x'::text)", "(n) WHERE b = 'x'"),
+        ("(id, lower(b))", "(lower(b), id)"),
+    ],
+)
+def test_a_target_finds_its_index_however_it_is_spelled(session: Session, index: str, target: str) -> None:
+    session.execute("CREATE TABLE u (id INT, b VARCHAR, n INT) SHARD BY HASH (id)")
+    session.execute(f"CREATE UNIQUE INDEX one ON u {index}")
+    insert = "INSERT INTO u VALUES (1, 'x', 0) ON CONFLICT"
+    session.execute(f"{insert} {target} DO NOTHING")
+    assert rows(session, f"{insert} {target} DO UPDATE SET n = 5 RETURNING n") == [(5,)]
+    assert [
+        error_of(session, f"{insert} {other} DO NOTHING").sqlstate for other in ("(upper(b))", "(b)")
+    ] == ["42P10"] * 2

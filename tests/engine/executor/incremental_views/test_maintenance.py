@@ -1,0 +1,156 @@
+"""The stored rows of a view are built, compacted and dropped while its tables are in use."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from duckraft.engine.catalog.capture import SCHEMA
+from duckraft.engine.commands import jobs
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.restore import restore
+from tests.engine.executor.support import until
+
+from .model import assert_current, create, is_stored, rows
+
+TOTALS = "SELECT k, count(*) AS n, sum(v) AS total, max(v) AS most FROM t GROUP BY k"
+
+
+def fill(session):
+    rows(session, "CREATE TABLE t (id INT PRIMARY KEY, k INT, v INT) SHARD BY HASH (id)")
+    rows(session, "INSERT INTO t SELECT range, range % 2, range FROM range(20)")
+    create(session, "m", TOTALS)
+    return session
+
+
+def stored(database, kind=""):
+    tables = database.catalog.listed_tables()
+    return [f"{SCHEMA}.{one.name}" for one in tables if one.schema == SCHEMA and one.name.startswith(kind)]
+
+
+@pytest.fixture
+def session(database, monkeypatch):
+    monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
+    monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.2)
+    monkeypatch.setattr(jobs, "_COMPACTION_S", 0.2)
+    return fill(database.session())
+
+
+@pytest.mark.sql
+def test_writers_of_one_group_wait_neither_for_each_other_nor_for_a_compaction(database, session):
+    other, (delta,) = database.session(), stored(database, "delta")
+    rows(other, "SET lock_timeout = '60s'")  # A wait for the open transaction would never end.
+    rows(
+        session,
+        "BEGIN",
+        "UPDATE t SET v = v + 100 WHERE id = 2",
+        "INSERT INTO t VALUES (30, 0, 1), (32, 0, 1)",
+    )
+    rows(other, "UPDATE t SET v = v + 200 WHERE id = 4", "REFRESH MATERIALIZED VIEW m")
+    assert rows(other, "SELECT total FROM m WHERE k = 0") == [(290,)]
+    assert rows(session, "SELECT total FROM m WHERE k = 0") == [(392,)]
+    rows(session, "COMMIT")
+    until(lambda: rows(other, f"FROM {delta}") == [])
+    assert_current(other, "m", TOTALS)
+    assert rows(other, "SELECT table_name, kind, error FROM duckraft.jobs") == [("m", "compaction", None)]
+
+
+@pytest.mark.sql
+@pytest.mark.slow
+def test_a_join_equals_its_query_while_both_sides_change(database, session):
+    sql = "SELECT u.w, count(*) AS n, max(t.v) AS most FROM t JOIN u USING (k) GROUP BY ALL"
+    rows(
+        session, "CREATE TABLE u (k INT PRIMARY KEY, w INT) REFERENCE", "INSERT INTO u VALUES (0, 0), (1, 1)"
+    )
+    create(session, "j", sql)
+    is_over = threading.Event()
+
+    def write(change):
+        own, turn = database.session(), 0
+        while not is_over.wait(0.01):
+            own.execute(change.format(turn := turn + 1))
+
+    changes = (
+        "UPDATE t SET k = 1 - k, v = {0} % 7 WHERE id = {0} % 20",
+        "UPDATE u SET w = {0} % 3 WHERE k = {0} % 2",
+    )
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, one) for one in changes]
+        try:
+            for _ in range(10):
+                assert (
+                    rows(session, f"(FROM j EXCEPT ALL ({sql})) UNION ALL (({sql}) EXCEPT ALL FROM j)") == []
+                )
+        finally:
+            is_over.set()
+        for writer in writers:
+            writer.result()
+    assert_current(session, "j", sql)
+
+
+@pytest.mark.sql
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ["ALTER TABLE t ALTER v TYPE INT USING v + 1"],
+        ["ALTER TABLE t ALTER v TYPE BIGINT"],
+        ["CREATE OR REPLACE TABLE t AS SELECT 1 AS id, 5 AS k, 7 AS v"],
+        ["ALTER TABLE t RENAME TO u", "DELETE FROM u WHERE id = 3", "ALTER TABLE u RENAME TO t"],
+        ["BEGIN", "DELETE FROM t WHERE id < 9", "CREATE TABLE other (a INT)", "DELETE FROM t", "ROLLBACK"],
+        ["BEGIN", "ALTER TABLE t DROP v", "DELETE FROM t WHERE id < 9", "ROLLBACK"],
+        ["BEGIN", "DELETE FROM t WHERE id < 9", "CREATE TABLE other (a INT)", "COMMIT"],
+        ["BEGIN", "DELETE FROM t WHERE id < 9", "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"],
+        ["ALTER TABLE t SHARD BY HASH (id) SHARDS 6"],
+        [f"DROP SCHEMA {SCHEMA} CASCADE"],
+    ],
+    ids="; ".join,
+)
+def test_it_is_right_at_once_and_stored_again_soon_after(database, session, statements):
+    rows(session, "UPDATE t SET v = 50 WHERE id = 1", *statements, "UPDATE t SET v = v + 1 WHERE id = 1")
+    assert rows(session, "FROM m ORDER BY k") == rows(session, f"{TOTALS} ORDER BY k")
+    until(lambda: is_stored(session, "m") and len(stored(database)) == 2)
+    assert_current(session, "m", TOTALS)
+
+
+@pytest.mark.sql
+def test_it_is_created_in_a_transaction_renamed_listed_and_dropped_without_a_trace(database, session):
+    rows(session, "BEGIN", "CREATE INCREMENTAL MATERIALIZED VIEW n (a) AS SELECT v FROM t WHERE v > 18")
+    assert rows(session, "FROM n") == [(19,)]
+    rows(
+        session,
+        "COMMIT",
+        "ALTER MATERIALIZED VIEW n RENAME TO o",
+        "COMMENT ON MATERIALIZED VIEW o IS 'large'",
+    )
+    until(lambda: is_stored(session, "o"))
+    dump = "\n".join(sql for (sql,) in rows(session, "SELECT sql FROM duckraft.definitions"))
+    assert ("""ALTER VIEW "main"."o" SET (incremental = 'true')""" in dump, SCHEMA in dump) == (True, False)
+    listed = "SELECT matviewname, ispopulated FROM pg_matviews ORDER BY 1"
+    assert rows(session, "SET dialect = 'postgresql'", listed) == [("m", True), ("o", True)]
+    rows(session, "DROP MATERIALIZED VIEW m, o")
+    until(lambda: not stored(database))
+
+
+@pytest.mark.sql
+def test_a_query_that_fails_creates_nothing(database, session):
+    with pytest.raises(Error, match="convert"):
+        create(session, "n", "SELECT CAST(v || 'x' AS INT) FROM t")
+    assert list(database.catalog.options) == [("main", "m")]
+    until(lambda: len(stored(database)) == 2)
+
+
+@pytest.mark.slow
+def test_it_survives_reopening_and_a_restore(tmp_path):
+    with Database.open(tmp_path / "data") as database:
+        session = fill(database.session())
+        rows(session, f"SET GLOBAL archive = '{tmp_path / 'archive'}'", "DELETE FROM t WHERE id > 15")
+        rows(session, "REFRESH MATERIALIZED VIEW m", "UPDATE t SET v = 99 WHERE id = 1")
+    restore(str(tmp_path / "archive"), tmp_path / "restored")
+    for name in ("data", "restored"):
+        with Database.open(tmp_path / name) as database:
+            assert rows(database.session(), "SELECT n, most FROM m ORDER BY k") == [(8, 14), (8, 99)]
+            assert_current(database.session(), "m", TOTALS)

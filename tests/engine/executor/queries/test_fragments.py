@@ -1,0 +1,116 @@
+"""How a group runs a fragment, and keeps the rows that are moved to it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from unittest.mock import patch
+
+import pyarrow as pa
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, QueryCanceledError
+from duckraft.engine.executor.privileges import permission
+from duckraft.engine.executor.queries.fragments import over_shards
+from duckraft.engine.gateway.participants.markers import BOUND, BROADCAST, MOVED_ROWS, PLANNED, marked
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.session import Session
+from duckraft.engine.storage import buffered
+from duckraft.engine.storage.rows import HANDED_IN
+
+COORDINATOR = Client("", "lines", identity="", node="n1")
+TOTAL = marked('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', PLANNED, BOUND)
+
+
+@pytest.fixture
+def database() -> Iterator[Database]:
+    with Database.open(None, shards=2) as database:
+        session = database.session()
+        session.execute('CREATE TABLE "T ""1" (k INTEGER, "a, b" VARCHAR, c DATE) SHARD BY HASH (k)')
+        session.execute('INSERT INTO "T ""1" SELECT range, range, NULL FROM range(10)')
+        yield database
+
+
+def test_a_projection_of_a_table_reads_its_shards(database: Database) -> None:
+    sql = 'SELECT sum(t.k), max(t."a, b") FROM (SELECT "k", "a, b" FROM "main"."T ""1") AS t'
+    text = over_shards(sql, database.gateway.catalog)
+    assert text.count('SELECT "k", "a, b" FROM') == 2
+    assert database.gateway.instance.cursor().execute(text).fetchall() == [(45, "9")]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        """SELECT '(SELECT "k" FROM "main"."T ""1")'""",
+        'FROM (SELECT "k" FROM "main"."T ""1" LIMIT 1)',
+        'FROM (SELECT DISTINCT "c" FROM "main"."T ""1")',
+        'FROM (SELECT max("k") FROM "main"."T ""1")',
+        """SELECT 'it''s', '(SELECT "k" FROM "main"."T ""1")'""",
+        """SELECT 1 AS "it's", '(SELECT "k" FROM "main"."T ""1")'""",
+        'FROM (SELECT "k" FROM "temp"."T ""1")',
+    ],
+)
+def test_anything_else_stays_as_it_is(database: Database, sql: str) -> None:
+    assert over_shards(sql, database.gateway.catalog) == sql
+
+
+def on_snapshot(database: Database, client: Client = COORDINATOR) -> Session:
+    session = database.session(client)
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    return session
+
+
+def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Database) -> None:
+    session, other = on_snapshot(database), database.session()
+    assert session.execute(TOTAL).fetchall() == [(45,)]
+    other.execute('DELETE FROM "T ""1"')
+    with patch.object(permission, "admit", side_effect=AssertionError):
+        assert session.execute(TOTAL).fetchall() == [(45,)]
+
+
+def test_a_fragment_sees_the_writes_of_its_transaction(database: Database) -> None:
+    session = on_snapshot(database)
+    session.execute('INSERT INTO "T ""1" (k) VALUES (100)')
+    assert session.execute(TOTAL).fetchall() == [(145,)]
+
+
+def test_markers_give_a_forwarded_user_no_privilege(database: Database) -> None:
+    database.session().execute("CREATE USER ann PASSWORD 'a long password'")
+    session = on_snapshot(
+        database, Client("ann", "lines", identity=database.gateway.access.identity_of("ann"), node="n2")
+    )
+    with pytest.raises(Error) as raised:
+        session.execute(TOTAL)
+    assert raised.value.sqlstate == "42501"
+
+
+@pytest.mark.parametrize(("room_bytes", "kind"), [(1 << 20, "VIEW"), (100, "LOCAL TEMPORARY")])
+@pytest.mark.parametrize("marker", ["", BROADCAST])
+def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
+    database: Database, room_bytes: int, kind: str, marker: str
+) -> None:
+    session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
+    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"{marker}'
+    with patch.object(buffered, "_MOST_BYTES", room_bytes):
+        assert session.execute(sql, None, rows).rowcount == 100
+    fragment = marked('SELECT sum(n) FROM temp."move_1"', PLANNED, BOUND)
+    assert session.execute(fragment).fetchall() == [(4950,)]
+    listed = "SELECT table_type FROM information_schema.tables WHERE table_name = 'move_1'"
+    connection = session.context.connections.gateway
+    assert connection.execute(listed).fetchall() == [(kind,)]
+    session.execute("ROLLBACK")
+    assert connection.execute(listed).fetchall() == []
+
+
+def test_a_cancel_stops_the_arrival_of_moved_rows(database: Database) -> None:
+    session, batch = on_snapshot(database), pa.record_batch({"n": [1]})
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        yield batch
+        session.cancel()
+        yield batch
+        raise AssertionError("read after the cancel")
+
+    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
+    with pytest.raises(QueryCanceledError):
+        session.execute(sql, None, pa.RecordBatchReader.from_batches(batch.schema, batches()))

@@ -1,0 +1,103 @@
+"""A node that has not heard of a table's new definition puts no row where the old one had them."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.cluster.distributed.ddl import schema_changes
+from duckraft.engine.errors import SerializationError
+from tests.engine.cluster.distributed.in_process import InProcess
+from tests.engine.two_nodes import two_nodes
+
+pytestmark = pytest.mark.slow
+
+CREATE = "CREATE OR REPLACE TABLE u (id INTEGER) SHARD BY HASH (id) ON GROUPS ({})"
+
+
+@pytest.fixture
+def behind(groups, monkeypatch):
+    """A node, and a session there, which know u as it was: it hears of definitions only when it asks for them."""
+    with two_nodes() as node:
+        node.is_copied = False
+        gateway = node.database.gateway
+        node.primary.gateway.groups = gateway.groups = InProcess(groups)
+
+        def catch_up(*_: object, **__: object) -> None:
+            node.waits.append("definitions")
+            one = node.primary.catalog.grouped["main", "u"]
+            gateway.catalogs.adopt(gateway.catalog.with_grouped(one))
+            gateway.views.show_over_groups([one])
+
+        node.primary.session().execute(CREATE.format("east, west"))
+        catch_up()
+        monkeypatch.setattr(node, "wait_readable", catch_up)
+        session = node.database.session()
+        session.execute("INSERT INTO u FROM range(10)")
+        yield node, session
+
+
+def replace(node) -> None:
+    node.primary.session().execute(CREATE.format("west, east"))
+
+
+@pytest.mark.parametrize("rows", ["VALUES (1)", "FROM range(1, 2)"])
+def test_rows_go_where_the_new_table_has_them(behind, rows) -> None:
+    node, session = behind
+    replace(node)
+    session.execute(f"INSERT INTO u {rows}")
+    assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
+
+
+def test_rows_are_looked_for_where_the_new_table_has_them(behind) -> None:
+    node, session = behind
+    assert session.execute("FROM u WHERE id = 1").fetchall() == [(1,)]
+    replace(node)
+    node.primary.session().execute("INSERT INTO u VALUES (1)")
+    assert session.execute("FROM u WHERE id = 1").fetchall() == [(1,)]
+
+
+def test_a_transaction_is_told_to_begin_again(behind) -> None:
+    node, session = behind
+    replace(node)
+    session.execute("BEGIN")
+    with pytest.raises(SerializationError, match="was recreated"):
+        session.execute("INSERT INTO u VALUES (1)")
+    session.execute("ROLLBACK")
+    assert node.primary.session().execute("FROM u").fetchall() == []
+
+
+@pytest.mark.quick
+def test_a_rollback_does_not_take_the_guard_away(behind) -> None:
+    node, _ = behind
+    session = node.database.session()
+    for sql in ("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "FROM u", "ROLLBACK"):
+        session.execute(sql).fetchall()
+    replace(node)
+    session.execute("INSERT INTO u VALUES (1)")
+    assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
+
+
+def test_nobody_is_asked_but_once_after_other_definitions(behind) -> None:
+    node, session = behind
+    node.primary.session().execute("CREATE TABLE other (id INTEGER) ON GROUPS (east)")
+    node.waits.clear()
+    session.execute("BEGIN")
+    for number in range(10, 30):
+        session.execute(f"INSERT INTO u VALUES ({number})")
+    session.execute("COMMIT")
+    assert session.execute("SELECT count(*) FROM u").fetchall() == [(30,)]
+    assert node.waits == ["definitions"]
+
+
+def test_a_table_is_used_only_when_the_node_shows_it(behind, monkeypatch) -> None:
+    """A node that follows puts a catalog in force first, and then makes what DuckDB finds of it."""
+    node, session = behind
+    gateway = node.database.gateway
+    node.primary.session().execute(
+        "CREATE TABLE v (id INTEGER DEFAULT 7) SHARD BY HASH (id) ON GROUPS (east, west)"
+    )
+    new = node.primary.catalog.grouped["main", "v"]
+    gateway.catalogs.adopt(gateway.catalog.with_grouped(new))
+    monkeypatch.setattr(schema_changes.time, "sleep", lambda _: gateway.views.show_over_groups([new]))
+    session.execute("INSERT INTO v DEFAULT VALUES")
+    assert session.execute("FROM v WHERE id = 7").fetchall() == [(7,)]

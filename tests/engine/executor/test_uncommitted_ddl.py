@@ -1,0 +1,230 @@
+"""What other sessions see of a transaction that has changed definitions: nothing, until it has committed."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.commands.ddl import ddl
+from duckraft.engine.commands.ddl.transactional import rollback
+from duckraft.engine.database import Database
+from duckraft.engine.dispatch import pipeline
+from duckraft.engine.session import Session
+from tests.engine.commands.ddl.transactional.migration import run
+from tests.engine.executor.support import Beside, until
+from tests.engine.gateway.support import error_of, rows
+
+pytestmark = pytest.mark.slow
+
+TOTAL = "SELECT sum(v) FROM t"
+
+
+@pytest.fixture
+def other(database: Database, session: Session) -> Session:
+    """A second session, which does not wait long."""
+    run(
+        session,
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER)",
+        "INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)",
+    )
+    run(session, "CREATE TABLE u (t INTEGER)", "CREATE VIEW over_t AS FROM t", "CREATE MACRO m() AS 1")
+    other = database.session()
+    other.execute("SET lock_timeout = '20ms'")
+    return other
+
+
+def is_waiting(database: Database) -> bool:
+    return any(not lock.granted for lock in database.gateway.transactions.locks.snapshot())
+
+
+def test_what_is_new_is_not_there_for_others(session: Session, other: Session) -> None:
+    run(session, "BEGIN", "CREATE TABLE fresh AS FROM t", "CREATE VIEW v AS FROM t")
+    assert [error_of(other, f"FROM {name}").sqlstate for name in ("fresh", "main.v")] == ["42P01"] * 2
+    assert rows(other, "WITH fresh AS (SELECT 1 AS v) SELECT fresh.v, 'fresh' FROM fresh, t LIMIT 1") == [
+        (1, "fresh")
+    ]
+    run(session, "COMMIT")
+    assert rows(other, "SELECT count(*) FROM fresh, v") == [(9,)]
+
+
+def test_only_readers_of_what_has_changed_wait(session: Session, other: Session) -> None:
+    point = "SELECT v FROM t WHERE id = 1"
+    run(other, point, point, "CREATE TEMP VIEW mine AS FROM t", "PREPARE p AS FROM t")
+    run(other, "ATTACH ':memory:' AS side", "CREATE VIEW side.v AS FROM memory.t", "SET VARIABLE n = 't'")
+    run(session, "BEGIN", "CREATE INDEX i ON t (v)")
+    assert rows(other, TOTAL) == [(6,)]
+    run(session, "UPDATE t SET v = 0", "CREATE OR REPLACE MACRO m() AS 2")
+    for sql in (
+        *(point, TOTAL, "FROM over_t", "FROM mine", "FROM query_table('t')", "EXECUTE p", "SELECT m()"),
+        *("FROM side.v", "FROM histogram(t, v)", "FROM histogram_values(getvariable('n'), v)"),
+        *("CREATE TEMP TABLE c AS FROM t", "SET VARIABLE x = (SELECT max(v) FROM t)"),
+        "ALTER TABLE t SHARDS 2",
+        *("INSERT INTO u VALUES (1)", "GRANT SELECT ON u TO PUBLIC"),
+    ):
+        assert error_of(other, sql).sqlstate == "55P03", sql
+    assert rows(other, "SELECT t FROM u") == []
+
+
+@pytest.mark.parametrize(("end", "total"), [("COMMIT", 60), ("ROLLBACK", 6)])
+def test_they_go_on_with_what_it_has_left(
+    database: Database, session: Session, other: Session, end: str, total: int
+) -> None:
+    run(session, "BEGIN", "ALTER TABLE t ALTER v TYPE BIGINT USING v * 10")
+    with Beside(database, TOTAL) as reader, Beside(database, "INSERT INTO t VALUES (4, 0)") as writer:
+        until(lambda: is_waiting(database))
+        run(session, end)
+        assert (reader.rows(), writer.rows()) == ([(total,)], [])
+    assert rows(other, "SELECT count(*) FROM t") == [(4,)]
+
+
+@pytest.mark.parametrize("ends", [False, True])
+def test_a_query_that_is_overtaken_begins_anew(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch, ends: bool
+) -> None:
+    run_checked = pipeline._run_checked
+
+    def overtaken(*arguments):
+        monkeypatch.undo()
+        run(session, "BEGIN", "UPDATE t SET v = 100", "CREATE TABLE fresh (a INTEGER)")
+        result = run_checked(*arguments)
+        run(session, *["ROLLBACK"] * ends)
+        return result
+
+    monkeypatch.setattr(pipeline, "_run_checked", overtaken)
+    assert rows(other, TOTAL) == [(6,)] if ends else error_of(other, TOTAL).sqlstate == "55P03"
+
+
+def test_a_definition_waits_for_who_has_written(database: Database, session: Session, other: Session) -> None:
+    run(session, "BEGIN", "INSERT INTO u VALUES (1)")
+    with Beside(database, "BEGIN", "ALTER TABLE u ADD x INTEGER", "COMMIT", "FROM u") as defining:
+        until(lambda: is_waiting(database))
+        run(session, "CREATE INDEX i ON u (t)", "COMMIT")  # It goes first, as it would in PostgreSQL.
+        assert defining.rows() == [(1, None)]
+
+
+def test_repeatable_read_never_sees_what_others_have_committed_since(
+    session: Session, other: Session
+) -> None:
+    run(session, "CREATE TABLE firing (a INTEGER)", "CREATE TABLE noted (v INTEGER)")
+    run(
+        session,
+        "CREATE TRIGGER g AFTER INSERT ON firing FOR EACH STATEMENT INSERT INTO noted SELECT v FROM t",
+    )
+    for before, last in (
+        (["CREATE TABLE fresh AS FROM u", "INSERT INTO u VALUES (1)"], TOTAL),
+        (["CREATE TABLE fresh (a INTEGER)"], "INSERT INTO firing VALUES (1)"),
+        ([], "CREATE TABLE c AS FROM t"),
+        ([], "ALTER TABLE t RENAME TO c"),
+    ):
+        run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", TOTAL)
+        run(other, "UPDATE t SET v = v + 1")
+        run(session, *before)
+        assert error_of(session, last).sqlstate == "40001"
+        run(session, "ROLLBACK")
+
+
+@pytest.mark.quick
+def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Session) -> None:
+    run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "INSERT INTO u VALUES (1)", "SAVEPOINT s", TOTAL)
+    run(other, "UPDATE t SET v = v + 1")
+    run(session, "ROLLBACK TO s")
+    assert rows(session, TOTAL) == [(6,)]
+    run(session, "INSERT INTO u VALUES (2)", "ROLLBACK TO s", "INSERT INTO u VALUES (3)")
+    assert rows(session, "FROM u ORDER BY t") == [(1,), (3,)]
+    assert error_of(session, TOTAL).sqlstate == "40001"
+
+
+def test_others_change_what_it_has_left_alone(database: Database, session: Session, other: Session) -> None:
+    run(session, "CREATE TABLE child (t INTEGER REFERENCES t)", "CREATE TABLE grand (id INTEGER PRIMARY KEY)")
+    run(session, "BEGIN", "ALTER TABLE child DROP CONSTRAINT child_t_fkey", "CREATE TABLE fresh AS FROM u")
+    run(other, "INSERT INTO u VALUES (1)", "BEGIN", "INSERT INTO u VALUES (2)", "COMMIT")
+    for sql in (
+        "INSERT INTO child VALUES (9)",
+        "DELETE FROM t",
+        "DROP TABLE grand",
+        "EXPLAIN ANALYZE DELETE FROM child",
+    ):
+        assert error_of(other, sql).sqlstate == "55P03", sql
+    assert error_of(other, "INSERT INTO fresh VALUES (1)").sqlstate == "42P01"
+    run(session, "SAVEPOINT s", "DELETE FROM u", "DROP TABLE fresh")
+    assert error_of(other, "INSERT INTO u VALUES (3)").sqlstate == "55P03"
+    run(session, "ROLLBACK TO s")
+    with Beside(database, "CREATE VIEW v AS FROM grand") as defining:
+        until(lambda: is_waiting(database))
+        run(other, "INSERT INTO grand VALUES (3)")  # It does not queue behind that.
+        run(session, "ROLLBACK")
+        assert defining.rows() == []
+    assert rows(other, "FROM u UNION ALL FROM v ORDER BY 1") == [(1,), (2,), (3,)]
+
+
+def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
+    database: Database, session: Session, other: Session
+) -> None:
+    run(other, "BEGIN", "UPDATE t SET v = v")
+    with Beside(database, "BEGIN", "ALTER TABLE t DROP v") as defining:
+        until(lambda: is_waiting(database))
+        with Beside(database, "INSERT INTO t VALUES (4, 4)") as writer:
+            until(
+                lambda: sum(not lock.granted for lock in database.gateway.transactions.locks.snapshot()) == 2
+            )
+            run(other, "COMMIT")
+            defining.rows()
+            assert ("relation", False) in rows(other, "SELECT kind, granted FROM duckraft.locks")
+            run(defining.session, "ROLLBACK")
+            writer.rows()
+    assert rows(other, TOTAL) == [(10,)]
+
+
+@pytest.mark.quick
+def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
+    database: Database, session: Session, other: Session
+) -> None:
+    run(session, "BEGIN", "UPDATE t SET v = 0")
+    with Beside(database, "UPDATE t SET v = v + 1") as writer:
+        until(lambda: is_waiting(database))
+        run(session, "ALTER TABLE t ADD w INTEGER", "COMMIT")
+        writer.rows()
+    assert rows(other, TOTAL) == [(3,)]
+
+
+def test_what_is_being_undone_stays_closed_while_the_gateway_shows_it(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    show_change, states = rollback.show_change, []
+
+    def showing(*arguments):
+        states.append(error_of(other, "SELECT m()").sqlstate)
+        show_change(*arguments)
+
+    monkeypatch.setattr(rollback, "show_change", showing)
+    run(session, "BEGIN", "SAVEPOINT s", "CREATE OR REPLACE MACRO m() AS 2", "ROLLBACK TO s")
+    assert (states, rows(other, "SELECT m()")) == (["55P03"], [(1,)])
+
+
+def test_a_table_is_closed_before_it_is_altered(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    define, states = ddl.run, []
+
+    def defining(*arguments):
+        states.append(error_of(other, TOTAL).sqlstate)
+        return define(*arguments)
+
+    monkeypatch.setattr(ddl, "run", defining)
+    run(session, "BEGIN", "ALTER TABLE t ADD w INTEGER")
+    assert states == ["55P03"]
+
+
+@pytest.mark.quick
+def test_a_query_that_nothing_has_overtaken_keeps_its_rows(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_checked = pipeline._run_checked
+
+    def beside(*arguments):
+        monkeypatch.undo()
+        run(session, "BEGIN", "CREATE TABLE fresh (a INTEGER)")
+        return run_checked(*arguments)
+
+    run(other, "CREATE TEMP VIEW mine AS FROM t", "ATTACH ':memory:' AS side")
+    monkeypatch.setattr(pipeline, "_run_checked", beside)
+    assert rows(other, "SELECT sum(v) FROM mine") == [(6,)]

@@ -1,0 +1,83 @@
+"""Who hears of alerts: callbacks that fail, hang or leave, and the log."""
+
+from __future__ import annotations
+
+import logging
+import queue
+import threading
+
+import pytest
+
+from duckraft.engine.catalog.alert_rules import Level
+from duckraft.engine.monitoring.alerts import notifications
+from duckraft.engine.monitoring.alerts.notifications import Notifications
+from duckraft.engine.monitoring.alerts.states import AlertEvent, Happening
+
+SOON_S = 20.0
+
+
+def notified(url: str = "") -> Notifications:
+    return Notifications(lambda: url, lambda *_: None)
+
+
+def event(number: int = 1, happening: Happening = Happening.FIRED) -> AlertEvent:
+    return AlertEvent(number, f"a{number}", Level.ERROR, happening, None, "why", number)
+
+
+def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCaptureFixture) -> None:
+    told, heard = notified(), queue.Queue[AlertEvent]()
+
+    def callback(one: AlertEvent) -> None:
+        heard.put(one)
+        raise ValueError("not today")
+
+    told.on_alert(callback)
+    told.tell(event(1))
+    told.tell(event(2))
+    told.close()
+    assert [heard.get(timeout=SOON_S).name for _ in range(2)] == ["a1", "a2"]
+    assert "callback for alert a1 failed" in caplog.text
+
+
+def test_a_callback_that_hangs_holds_up_nobody(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(notifications, "WAITING", 2)
+    monkeypatch.setattr(notifications, "_LAST_S", 0.0)
+    told, heard = notified(), queue.Queue[AlertEvent]()
+    is_called, hangs = threading.Event(), threading.Event()
+
+    def hang(_: AlertEvent) -> None:
+        is_called.set()
+        hangs.wait()
+
+    told.on_alert(hang)
+    told.on_alert(heard.put)
+    for number in range(4):
+        told.tell(event(number))
+        assert heard.get(timeout=SOON_S).name == f"a{number}"
+        assert is_called.wait(SOON_S)
+    told.close()
+    hangs.set()
+    assert "callback is busy and was not notified of alert a3" in caplog.text
+
+
+def test_a_callback_that_left_hears_nothing() -> None:
+    told, heard = notified(), queue.Queue[AlertEvent]()
+    leave = told.on_alert(heard.put)
+    leave()
+    leave()
+    told.tell(event())
+    told.close()
+    assert heard.empty()
+
+
+def test_the_log_has_the_level_of_the_alert(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO, "duckraft.alerts")
+    told = notified()
+    told.tell(event())
+    told.tell(event(happening=Happening.RESOLVED))
+    assert [(one.levelname, one.getMessage()) for one in caplog.records] == [
+        ("ERROR", "alert a1 fired: why"),
+        ("INFO", "alert a1 resolved: why"),
+    ]

@@ -1,0 +1,121 @@
+"""The states of an alert: when it fires, when it is over, what is told. No test has a clock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from duckraft.engine.catalog.alert_rules import AlertRule, Level
+from duckraft.engine.monitoring.alerts.states import (
+    AlertEvent,
+    AlertState,
+    Happening,
+    Look,
+    State,
+    next_state,
+)
+
+RULE = AlertRule("lag", "(SELECT max(lag_s) FROM duckraft.replicas) > 5", 30_000, Level.ERROR, "behind")
+TRUE, FALSE, BROKEN = Look(True, "7"), Look(False, "1"), Look(error="no such table")
+
+
+def after(
+    looks: Iterable[tuple[float, Look]], rule: AlertRule = RULE, silent: range = range(0)
+) -> tuple[list[State], list[AlertEvent]]:
+    """The states behind looks at these times, and what was told. silent: when nothing is."""
+    state: AlertState | None = None
+    states, events = [], []
+    for now, look in looks:
+        state, event = next_state(rule, state, look, now, is_silenced=int(now) in silent)
+        states.append(state.state)
+        events += [] if event is None else [event]
+    return states, events
+
+
+def test_it_fires_once_when_its_condition_was_true_for_long_enough_and_is_resolved_once() -> None:
+    looks = [(0, FALSE), (10, TRUE), (39, TRUE), (40, TRUE), (50, TRUE), (60, FALSE), (70, FALSE)]
+    states, events = after(looks)
+    assert states == ["ok", "pending", "pending", "firing", "firing", "ok", "ok"]
+    assert events == [
+        AlertEvent(40, "lag", Level.ERROR, Happening.FIRED, "7", "behind: 7", began_at=10),
+        AlertEvent(60, "lag", Level.ERROR, Happening.RESOLVED, "1", "behind: 7", began_at=10),
+    ]
+
+
+def test_without_a_duration_it_fires_at_once() -> None:
+    states, events = after([(1, TRUE)], replace(RULE, for_ms=0))
+    assert (states, [event.event for event in events]) == (["firing"], ["fired"])
+
+
+def test_what_is_over_before_its_time_is_not_told() -> None:
+    looks = [(0, TRUE), (20, FALSE), (25, TRUE), (50, TRUE), (54, FALSE)]
+    assert after(looks) == (["pending", "ok", "pending", "pending", "ok"], [])
+
+
+def test_a_condition_that_cannot_be_looked_at_is_told_once() -> None:
+    states, events = after([(0, BROKEN), (1, BROKEN), (2, FALSE)])
+    assert states == ["failing", "failing", "ok"]
+    assert [(event.event, event.message) for event in events] == [("failed", "no such table")]
+
+
+def test_an_alert_that_cannot_be_looked_at_for_a_while_does_not_fire_twice() -> None:
+    states, events = after([(0, TRUE), (30, TRUE), (40, BROKEN), (50, TRUE), (60, BROKEN), (70, FALSE)])
+    assert states == ["pending", "firing", "failing", "firing", "failing", "ok"]
+    told = [event.event for event in events if event.event is not Happening.FAILED]
+    assert told == ["fired", "resolved"]
+
+
+def test_nobody_knows_whether_it_was_true_while_it_could_not_be_looked_at() -> None:
+    assert after([(0, TRUE), (20, BROKEN), (31, TRUE)])[0] == ["pending", "failing", "pending"]
+
+
+def test_what_begins_and_ends_while_it_is_silenced_is_not_told() -> None:
+    states, events = after([(0, TRUE), (30, TRUE), (40, FALSE)], silent=range(100))
+    assert (states, events) == (["pending", "firing", "ok"], [])
+
+
+def test_what_still_fires_when_the_silence_ends_is_told_then() -> None:
+    _, events = after([(0, TRUE), (30, TRUE), (60, TRUE), (70, FALSE)], silent=range(60))
+    assert [(event.at, event.event) for event in events] == [(60, "fired"), (70, "resolved")]
+
+
+def test_what_was_told_is_resolved_also_while_it_is_silenced() -> None:
+    _, events = after([(0, TRUE), (30, TRUE), (40, FALSE)], silent=range(35, 100))
+    assert [event.event for event in events] == ["fired", "resolved"]
+
+
+def test_a_clock_that_is_set_back_lengthens_the_wait_and_no_more() -> None:
+    states, events = after([(1000, TRUE), (10, TRUE), (40, TRUE)])
+    assert (states[-1], [event.at for event in events]) == ("firing", [40])
+
+
+@pytest.mark.parametrize(
+    ("rule", "look", "message"),
+    [
+        (RULE, Look(True), "behind"),
+        (replace(RULE, message="{value} s behind"), TRUE, "7 s behind"),
+        (replace(RULE, message="{value} s behind"), Look(True), "… s behind"),
+        (replace(RULE, message=""), TRUE, f"{RULE.condition}: 7"),
+        (RULE, BROKEN, "no such table"),
+    ],
+)
+def test_the_message_says_what_is_wrong(rule: AlertRule, look: Look, message: str) -> None:
+    assert next_state(rule, None, look, 0)[0].message == message
+
+
+@pytest.mark.slow
+@given(st.lists(st.tuples(st.integers(-5, 40), st.sampled_from([TRUE, FALSE, BROKEN]), st.booleans())))
+def test_fired_and_resolved_take_turns_whatever_happens(steps: list[tuple[int, Look, bool]]) -> None:
+    state, now, told = None, 1000, []
+    for later, look, is_silenced in steps:
+        now += later
+        state, event = next_state(RULE, state, look, now, is_silenced=is_silenced)
+        if event is not None and event.event is not Happening.FAILED:
+            told.append(event.event)
+    assert told == [Happening.FIRED, Happening.RESOLVED] * (len(told) // 2) + [Happening.FIRED] * (
+        len(told) % 2
+    )

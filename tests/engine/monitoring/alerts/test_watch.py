@@ -1,0 +1,238 @@
+"""The watch of a database: its rules are looked at, and who wants to know hears of it."""
+
+from __future__ import annotations
+
+import queue
+import threading
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.admin.measurements import machine
+from duckraft.engine.catalog.alert_rules import AlertRule, AlertRules
+from duckraft.engine.database import Database
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
+from duckraft.engine.monitoring.alerts.conditions import Conditions
+from duckraft.engine.monitoring.alerts.states import AlertEvent, Look
+from duckraft.engine.monitoring.alerts.watch import AlertWatch
+from duckraft.engine.session import Session
+
+SOON_S = 20.0
+
+
+@pytest.fixture
+def told(database: Database) -> queue.Queue[AlertEvent]:
+    """What is told, by a watch in a hurry."""
+    found: queue.Queue[AlertEvent] = queue.Queue()
+    database.gateway.alerts.often_s = 0.01
+    database.monitoring.on_alert(found.put)
+    return found
+
+
+def is_watched() -> bool:
+    """Whether the thread of a watch runs."""
+    return any(thread.name == "duckraft-alerts" for thread in threading.enumerate())
+
+
+@pytest.mark.slow
+def test_an_alert_fires_and_is_resolved(session: Session, told: queue.Queue[AlertEvent]) -> None:
+    session.execute("CREATE ALERT locks WHEN (SELECT count(*) FROM duckraft.locks) > 0 MESSAGE 'held'")
+    session.execute("LOCK RESOURCE 'import'")
+    fired = told.get(timeout=SOON_S)
+    assert (fired.name, fired.event, fired.value, fired.message) == ("locks", "fired", "1", "held: 1")
+    session.execute("UNLOCK RESOURCE 'import'")
+    assert told.get(timeout=SOON_S).event == "resolved"
+    history = session.execute("SELECT name, event FROM duckraft.alert_history").fetchall()
+    assert history == [("locks", "fired"), ("locks", "resolved")]
+
+
+@pytest.mark.slow
+def test_a_disk_that_fills_is_told_of_until_there_is_room(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    told: queue.Queue[AlertEvent] = queue.Queue()
+    monkeypatch.setattr(machine, "_DISK_LOW", 1.1)
+    with Database.open(tmp_path) as database:
+        database.gateway.alerts.often_s = 0.01
+        database.monitoring.on_alert(told.put)
+        fired = told.get(timeout=SOON_S)
+        assert (fired.name, fired.event) == ("disk_full", "fired")
+        assert fired.message.startswith("disk space is low: local (the disk is")
+        monkeypatch.setattr(machine, "_DISK_LOW", -1.0)
+        monkeypatch.setattr(machine, "_DISK_FULL", -1.0)
+        assert told.get(timeout=SOON_S).event == "resolved"
+
+
+def test_a_rule_that_is_dropped_or_altered_while_it_fires_is_resolved(
+    session: Session, told: queue.Queue[AlertEvent]
+) -> None:
+    session.execute("CREATE ALERT a WHEN 1 > 0")
+    assert told.get(timeout=SOON_S).event == "fired"
+    session.execute("ALTER ALERT a WHEN 1 > 1")
+    assert told.get(timeout=SOON_S).event == "resolved"
+    session.execute("ALTER ALERT a WHEN 1 > 0")
+    assert told.get(timeout=SOON_S).event == "fired"
+    session.execute("DROP ALERT a")
+    over = told.get(timeout=SOON_S)
+    assert (over.event, over.message) == ("resolved", "its rule was dropped: 1 > 0: 1")
+
+
+@pytest.mark.slow
+def test_a_rule_that_fails_holds_up_no_other(session: Session, told: queue.Queue[AlertEvent]) -> None:
+    session.execute("CREATE ALERT zero WHEN 1 / 0 > 5")
+    session.execute("CREATE ALERT fine WHEN 1 > 0")
+    found = {
+        (event.name, event.event.value) for event in (told.get(timeout=SOON_S), told.get(timeout=SOON_S))
+    }
+    assert found == {("zero", "failed"), ("fine", "fired")}
+    states = session.execute("SELECT name, state FROM duckraft.alerts LIMIT 2").fetchall()
+    assert states == [("fine", "firing"), ("zero", "failing")]  # Those that fire come first.
+
+
+def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A busy machine can hold up any look."""
+    late = Look(error="statement timeout", was_cut_short=True)
+    looks = [late, Look(), late, late, late, Look()]
+    conditions = Conditions(lambda _: database.session())
+    patience: list[bool] = []
+
+    def look(_: AlertRule, *, patiently: bool) -> Look:
+        patience.append(patiently)
+        return looks.pop(0)
+
+    monkeypatch.setattr(conditions, "look", look)
+    rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN))
+    watch = AlertWatch(lambda: rules, None, lambda: False)
+    watch.often_s = 0.0
+    states: list[str | None] = []
+    while looks:
+        left = len(looks)
+        while len(looks) == left:
+            watch._look_round(conditions)
+        state = watch.board.state("a")
+        states.append(None if state is None else state.state.value)
+    assert states == [None, "ok", "ok", "failing", "failing", "ok"]
+    assert patience == [False, True, False, True, False, False]
+
+
+def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    looked: list[str] = []
+    with Database.open(tmp_path / "data") as database:
+        conditions, watch = Conditions(lambda _: database.session()), database.gateway.alerts
+        monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+        monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
+        watch.often_s = 0.0
+        for _ in range(3):
+            watch._look_round(conditions)
+        assert looked.count("archive_gap") == 1
+        database.backups.configure(str(tmp_path / "archive"))
+        watch._look_round(conditions)
+        assert looked.count("archive_gap") == 2
+
+
+def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    looked: list[str] = []
+    rules = AlertRules((replace(BUILT_IN["disk_full"], condition="1 > 2"),))
+    conditions, watch = (
+        Conditions(lambda _: database.session()),
+        AlertWatch(lambda: rules, None, lambda: False),
+    )
+    monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+    monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
+    watch.often_s, watch.moot = 0.0, lambda: BUILT_IN
+    for _ in range(3):
+        watch._look_round(conditions)
+    assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
+
+
+def test_rules_are_looked_at_though_nobody_can_tell_which_are_moot(
+    session: Session, database: Database, told: queue.Queue[AlertEvent], tmp_path: Path
+) -> None:
+    database.gateway.alerts.moot = (tmp_path / "gone").read_text
+    session.execute("CREATE ALERT a WHEN 1 > 0")
+    assert told.get(timeout=SOON_S).event == "fired"
+
+
+def test_who_is_relieved_while_it_looks_tells_nothing(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN))
+    watch = AlertWatch(lambda: rules, None, lambda: False)
+    conditions = Conditions(lambda _: database.session())
+
+    def look(_: AlertRule, *, patiently: bool) -> Look:
+        watch.is_on_duty = lambda: False
+        return Look(is_true=True)
+
+    monkeypatch.setattr(conditions, "look", look)
+    watch._look_round(conditions)
+    assert watch.board.history() == []
+
+
+def test_each_node_tells_that_there_is_no_primary(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN) - {"no_primary"})
+    nodes = [AlertWatch(lambda: rules, None, lambda: True) for _ in range(2)]
+    nodes[1].is_on_duty = lambda: False
+    nodes[0].share = lambda: nodes[1].adopt(nodes[0].board.snapshot())
+    conditions = Conditions(lambda _: database.session())
+    monkeypatch.setattr(conditions, "look", lambda *_, **__: Look(is_true=True))
+    for node in reversed(nodes):
+        node._look_round(conditions)
+    for node in nodes:
+        assert sorted((one.name, one.event) for one in node.board.history()) == [
+            ("a", "fired"),
+            ("no_primary", "fired"),
+        ]
+        state = node.board.state("no_primary")
+        assert state is not None
+        assert state.is_told
+
+
+@pytest.mark.slow
+def test_a_database_whose_rules_are_its_own_is_watched_from_the_start(
+    tmp_path: Path,
+) -> None:
+    with Database.open(tmp_path) as database, database.session() as session:
+        assert not is_watched()
+        session.execute("CREATE ALERT a WHEN 1 > 0")
+    assert not is_watched()
+    with Database.open(tmp_path):
+        assert is_watched()
+
+
+@pytest.mark.slow
+def test_looking_is_no_statement_of_anybodys(session: Session, told: queue.Queue[AlertEvent]) -> None:
+    session.execute("CREATE ALERT a WHEN 1 > 0")
+    assert told.get(timeout=SOON_S).event == "fired"
+    asked = "FROM duckraft.statements WHERE statement LIKE '%? > ?%' AND kind = 'query'"
+    assert session.execute(asked).fetchall() == []
+    firing = (
+        "SELECT value FROM duckraft.metrics WHERE name = 'duckraft_firing_alerts' ORDER BY value DESC LIMIT 1"
+    )
+    assert session.execute(firing).fetchall() == [(1.0,)]
+
+
+def test_a_closed_database_is_not_watched(database: Database) -> None:
+    database.close()
+    database.gateway.alerts.start()
+    assert not is_watched()
+
+
+@pytest.mark.slow
+def test_closing_ends_a_look_that_takes_long(database: Database, session: Session) -> None:
+    database.gateway.alerts.often_s = 0.01
+    endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"
+    session.execute(f"CREATE ALERT slow WHEN {endless}")
+    while not any("range" in member.statement for member in database.gateway.sessions.members()[1:]):
+        threading.Event().wait(0.01)
+    database.close()
+    assert not is_watched()

@@ -1,0 +1,56 @@
+"""Which texts are long lists of plain literals."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.parser.literal_rows import with_first_row, without_rows
+
+_MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
+
+
+@pytest.mark.parametrize(
+    "first",
+    [
+        "INSERT INTO t VALUES (1, 'a', null, 0, FALSE)",
+        """ insert into "a b".t (v, "W x")\n values( 'VALUES (1)' ,2 )""",
+    ],
+)
+def test_one_row_stands_for_all(first: str) -> None:
+    assert with_first_row(f"{first}{_MORE} ;\n") == first
+    assert with_first_row(first) is None
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"INSERT INTO t VALUES (1){_MORE}; DROP TABLE t",
+        f"INSERT INTO t VALUES (1){_MORE} RETURNING a",
+        f"INSERT INTO t VALUES (1){_MORE}, (now())",
+        f"INSERT INTO t VALUES (1){_MORE}, ('\\x41')",
+        f"INSERT INTO t VALUES (1){_MORE}, ('{{1,2}}')",
+        f"INSERT INTO t VALUES (1){_MORE}, ('a",
+        f"INSERT INTO t VALUES (DATE '2024-01-01'){_MORE}",
+        f"INSERT OR REPLACE INTO t VALUES (1){_MORE}",
+        f"SELECT 1, (1){_MORE}",
+    ],
+)
+def test_other_texts_have_none(text: str) -> None:
+    assert with_first_row(text) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (
+            "INSERT INTO t VALUES (1, 'a''b'), (default, $1) RETURNING a",
+            "INSERT INTO t VALUES (NULL) RETURNING a",
+        ),
+        ('insert into s."T" (a, b)\nvalues (-2.5e3, ?)', 'insert into s."T" (a, b)\nvalues (NULL)'),
+        ("INSERT INTO t VALUES (1), (f(2))", "INSERT INTO t VALUES (NULL), (f(2))"),
+        ("INSERT INTO t VALUES (f(1))", "INSERT INTO t VALUES (f(1))"),
+        ("INSERT INTO t VALUES ('\\x41')", "INSERT INTO t VALUES ('\\x41')"),
+    ],
+)
+def test_constants_are_all_alike(text: str, expected: str) -> None:
+    assert without_rows(text) == expected

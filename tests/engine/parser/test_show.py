@@ -1,0 +1,32 @@
+"""`SHOW x` as a query on a system table."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.parser.show import parse_shown_list
+from duckraft.engine.parser.statement import Statement
+
+OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = "
+
+
+@pytest.mark.parametrize(
+    ("sql", "relation", "rest"),
+    [
+        ("SHOW TABLES WHERE rows > 0", "memory.duckraft.tables", " WHERE rows > 0"),
+        ("SHOW SHARDS", "memory.duckraft.shards", ""),
+        (
+            "SHOW SHARDS FROM Orders LIMIT 1",
+            f"(FROM memory.duckraft.shards WHERE {OF_ORDERS}('main', 'orders')) AS shards",
+            " LIMIT 1",
+        ),
+        (
+            'show shards from sales."it\'s"',
+            f"(FROM memory.duckraft.shards WHERE {OF_ORDERS}('sales', 'it''s')) AS shards",
+            "",
+        ),
+    ],
+)
+def test_the_rest_of_the_statement_goes_on_behind_the_relation(sql: str, relation: str, rest: str) -> None:
+    shown = parse_shown_list(Statement(sql))
+    assert (shown.relation, sql[shown.rest_start :]) == (relation, rest)

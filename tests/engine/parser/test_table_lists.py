@@ -1,0 +1,98 @@
+"""TRUNCATE and DROP TABLE of several tables, and what CREATE TABLE … WITH (…) says."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.parser.table_lists import one_by_one
+from duckraft.engine.session import Session
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def session() -> Iterator[Session]:
+    """With three tables of ten rows, one of them temporary."""
+    with Database.open(None) as database, database.session() as session:
+        session.execute("CREATE TABLE a (x INTEGER) SHARD BY HASH (x) SHARDS 2")
+        session.execute("CREATE TABLE b (x INTEGER PRIMARY KEY) REFERENCE")
+        session.execute("CREATE TEMP TABLE c (x INTEGER)")
+        for name in "abc":
+            session.execute(f"INSERT INTO {name} FROM range(10)")
+        yield session
+
+
+def _counts(session: Session) -> list[int]:
+    return [session.execute(f"SELECT count(*) FROM {name}").fetchall()[0][0] for name in "abc"]
+
+
+def _sqlstate(session: Session, sql: str) -> str:
+    with pytest.raises(Error) as caught:
+        session.execute(sql)
+    return caught.value.sqlstate
+
+
+@pytest.mark.parametrize("behind", ["", " CONTINUE IDENTITY", " RESTRICT"])
+def test_truncate_takes_the_rows_of_all(session: Session, behind: str) -> None:
+    result = session.execute(f"TRUNCATE TABLE a, main.b, c{behind}")
+    assert (result.tag, result.rowcount) == ("TRUNCATE", 30)
+    assert _counts(session) == [0, 0, 0]
+
+
+def test_truncate_in_a_transaction_is_part_of_it(session: Session) -> None:
+    session.execute("BEGIN")
+    session.execute("TRUNCATE a, b")
+    assert _counts(session)[:2] == [0, 0]
+    session.execute("ROLLBACK")
+    assert _counts(session)[:2] == [10, 10]
+
+
+def test_truncate_of_what_is_not_there_changes_nothing(session: Session) -> None:
+    assert _sqlstate(session, "TRUNCATE a, b, nosuch") == "42P01"
+    assert _counts(session) == [10, 10, 10]
+
+
+def test_drop_takes_all(session: Session) -> None:
+    assert session.execute("DROP TABLE a, c, b").tag == "DROP TABLE"
+    for name in "abc":
+        assert _sqlstate(session, f"FROM {name}") == "42P01"
+    session.execute("DROP TABLE IF EXISTS a, b, c")
+
+
+def test_drop_of_what_is_not_there_drops_nothing(session: Session) -> None:
+    assert _sqlstate(session, "DROP TABLE a, c, nosuch") == "42P01"
+    assert _counts(session) == [10, 10, 10]
+    session.execute("DROP TABLE IF EXISTS nosuch, a")
+    assert _sqlstate(session, "FROM a") == "42P01"
+
+
+def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) -> None:
+    session.execute("CREATE TABLE child (x INTEGER REFERENCES b (x)) REFERENCE")
+    assert _sqlstate(session, "DROP TABLE b, a") == "2BP01"
+    session.execute("DROP TABLE b, child")
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("sql", "singles"),
+    [
+        ("TRUNCATE a, s.b", ['TRUNCATE "a"', 'TRUNCATE "s"."b"']),
+        ('DROP TABLE IF EXISTS a, "B" CASCADE', ['DROP TABLE "a"', 'DROP TABLE "B"']),
+        ("TRUNCATE a", ["TRUNCATE a"]),
+        ("DROP VIEW a, b", ["DROP VIEW a, b"]),
+        ("SELECT 'drop table a, b'", ["SELECT 'drop table a, b'"]),
+    ],
+)
+def test_rights_are_asked_for_each(sql: str, singles: list[str]) -> None:
+    assert list(one_by_one(sql)) == singles
+
+
+@pytest.mark.quick
+def test_how_postgresql_would_store_rows_says_nothing(session: Session) -> None:
+    session.execute("CREATE TABLE d (x INTEGER) WITH (fillfactor = 70, autovacuum_enabled) SHARD BY HASH (x)")
+    session.execute("CREATE TEMP TABLE e (x INTEGER) WITH (fillfactor=70)")
+    assert _sqlstate(session, "CREATE TABLE f (x INTEGER) WITH (speed = 11)") == "22023"

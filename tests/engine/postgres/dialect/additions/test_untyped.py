@@ -1,0 +1,90 @@
+r"""A text without a cast is read as what its place asks for, such as `'\x4142'` in a column of bytes."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.postgres.dialect.additions import translated
+from duckraft.engine.postgres.dialect.additions.untyped import types_of_texts
+from tests.engine.postgres.pg_catalog.support import Asking
+
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
+
+@pytest.fixture
+def photos(empty: Asking) -> Asking:
+    """Questions to a database with a table of bytes and lists."""
+    empty("CREATE TABLE photos (id INTEGER PRIMARY KEY, raw bytea, note text, tags text[], parts bytea[])")
+    return empty
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        r"INSERT INTO photos (id, raw, note) VALUES (1, '\x4142', '\x4142')",
+        r"INSERT INTO photos (id, raw, note) VALUES (1, E'\\x4142', '\x4142') ON CONFLICT DO NOTHING",
+        r"INSERT INTO public.photos (id, note, raw) SELECT 1, '\x4142', '\x4142'",
+        r"INSERT INTO photos SELECT 1, '\x4142' AS raw, '\x4142', NULL, NULL",
+        r"INSERT INTO photos (id, note, raw) SELECT 1, '\x4142', '\x4142' ON CONFLICT DO NOTHING",
+        r"INSERT INTO photos (id, raw, note) VALUES (1, '\x4142'::bytea, '\x4142')",
+    ],
+)
+def test_an_insert_keeps_the_bytes(photos: Asking, sql: str) -> None:
+    photos(sql)
+    assert photos("SELECT id, raw, note FROM photos") == [(1, b"AB", r"\x4142")]
+
+
+def test_an_update_and_conditions_mean_bytes_where_there_are_bytes(photos: Asking) -> None:
+    photos(r"INSERT INTO photos (id, raw, note) VALUES (1, '\x4142', 'a'), (2, '\x43', '\x43')")
+    photos(r"UPDATE photos SET raw = '\x44', note = '\x44' WHERE raw IN ('\x4142', '\x00')")
+    assert photos(r"SELECT id, note FROM photos WHERE raw = '\x44'") == [(1, r"\x44")]
+    photos(r"DELETE FROM photos WHERE note = '\x43' AND raw <> '\x44'")
+    assert photos("SELECT id FROM photos") == [(1,)]
+
+
+def test_arrays_are_lists_where_there_are_lists(photos: Asking) -> None:
+    photos(r"""INSERT INTO photos VALUES (1, NULL, '{a,b}', '{a,"b c",NULL}', '{"\\x4142"}')""")
+    assert photos("SELECT note, tags, parts FROM photos") == [("{a,b}", ["a", "b c", None], [b"AB"])]
+
+
+def test_what_a_prepared_statement_is_given_is_read_by_its_places(photos: Asking) -> None:
+    photos("PREPARE add AS INSERT INTO photos (id, raw, note) VALUES ($1, $2, $3)")
+    photos(r"EXECUTE add(1, '\x4142', '\x4142')")
+    assert photos("SELECT raw, note FROM photos") == [(b"AB", r"\x4142")]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        r"INSERT INTO orders VALUES ('\x4142')",
+        "INSERT INTO photos (id, note) VALUES (1, 'plain')",
+        r"INSERT INTO photos (id, note) VALUES (1, 'C:\new')",
+        """INSERT INTO photos (id, note) VALUES (1, '{"a": 1}')""",
+    ],
+)
+def test_other_texts_stay_as_they_are(photos: Asking, sql: str) -> None:
+    assert translated(photos.session.context, sql) is sql
+
+
+def test_the_places_of_parameters_tell_their_types(photos: Asking) -> None:
+    context = photos.session.context
+    assert types_of_texts(context, "INSERT INTO photos (id, raw, note, tags) VALUES ($1, $2, $3, $4)") == {
+        2: "BLOB",
+        4: "VARCHAR[]",
+    }
+
+
+def test_a_question_mark_that_is_an_operator_is_a_mistake_of_the_statement(photos: Asking) -> None:
+    with pytest.raises(ProgrammingError) as caught:
+        photos("""SELECT '{"a": 1}' ? 'a', raw || '{a}' FROM photos""")
+    assert caught.value.sqlstate == "42601"
+
+
+def test_a_default_that_is_set_later_is_read_as_its_column_asks(photos: Asking) -> None:
+    photos("ALTER TABLE public.photos ALTER COLUMN tags SET DEFAULT '{}'")
+    photos(r"ALTER TABLE photos ALTER raw SET DEFAULT '\x4142'")
+    photos("INSERT INTO photos (id) VALUES (1)")
+    assert photos("SELECT raw, tags FROM photos") == [(b"AB", [])]
+    defaults = "SELECT column_default FROM information_schema.columns WHERE column_name = 'tags'"
+    assert ("'{}'::text[]",) in photos(defaults)

@@ -1,0 +1,84 @@
+"""What a statement gives in PostgreSQL's dialect, a real PostgreSQL gives too: the same rows, or the same SQLSTATE.
+
+PostgreSQL's answers are recorded in `answers.test`, so that the quick tier needs no server. After a change of the
+cases, `pytest --rewrite` of this file records them again.
+"""
+
+from __future__ import annotations
+
+import datetime
+from collections.abc import Iterator
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.proxy.postgres.connection import PostgresConnection
+from tests.engine.postgres.dialect.cases import CASES, TABLE
+from tests.golden import Case, read_cases
+from tests.proxy import postgresql
+from tests.proxy.serving import serving
+
+ANSWERS = Path(__file__).parent / "answers.test"
+
+Client = psycopg.Connection[Any]
+
+
+@pytest.fixture
+def ours(database: Database) -> Iterator[Client]:
+    """A connection over PostgreSQL's protocol to a database that has the table."""
+    with serving(database, PostgresConnection) as running:
+        address = f"host=127.0.0.1 port={running.port} user=bob dbname=duckraft sslmode=disable"
+        with psycopg.connect(address, autocommit=True, options="-c dialect=postgresql") as client:
+            yield filled(client)
+
+
+def filled(client: Client) -> Client:
+    """The connection, once the table is there."""
+    client.execute("SET TimeZone = 'UTC'")
+    for sql in TABLE:
+        client.execute(sql)
+    return client
+
+
+def statements(about: str) -> list[str]:
+    return [line.strip() for line in CASES[about].splitlines() if line.strip()]
+
+
+def answer(client: Client, sql: str) -> object:
+    """The rows of a statement, or the SQLSTATE of its error."""
+    try:
+        result = client.execute(sql)
+    except psycopg.Error as error:
+        return error.sqlstate
+    return result.fetchall() if result.description else result.statusmessage
+
+
+def recorded() -> dict[str, object]:
+    """As values, not as text: 3.5 and Decimal('3.50') are the same answer."""
+    names = {"Decimal": Decimal, "datetime": datetime}
+    return {case.command: eval(case.output, names) for case in read_cases(ANSWERS)}
+
+
+@pytest.mark.sql("embedded", "distributed")
+@pytest.mark.parametrize("about", CASES)
+def test_the_answers_are_postgresqls(ours: Client, about: str) -> None:
+    expected = recorded()
+    told = [(sql, answer(ours, sql)) for sql in statements(about)]
+    assert told == [(sql, expected[sql]) for sql in statements(about)]
+
+
+@pytest.mark.slow
+def test_the_recorded_answers_are_those_of_a_real_postgresql(rewrite: bool) -> None:
+    with (
+        postgresql.private_server(["fsync=off"]) as address,
+        psycopg.connect(address, autocommit=True) as client,
+    ):
+        filled(client)
+        told = {sql: answer(client, sql) for about in CASES for sql in statements(about)}
+    if rewrite:
+        ANSWERS.write_text("\n".join(Case("", sql, repr(one)).text() for sql, one in told.items()))
+    assert told == recorded()

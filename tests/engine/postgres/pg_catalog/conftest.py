@@ -1,0 +1,5 @@
+"""Databases to ask."""
+
+from tests.engine.postgres.pg_catalog.support import ask as ask
+from tests.engine.postgres.pg_catalog.support import empty as empty
+from tests.engine.postgres.pg_catalog.support import shop as shop

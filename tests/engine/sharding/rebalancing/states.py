@@ -1,0 +1,48 @@
+"""States for the rules, written briefly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from duckraft.engine.sharding.rebalancing.state import Group, Key, Limits, Node, Shard, State, Table
+
+GB = 10**9
+LIMITS = Limits(shard_bytes=10 * GB, shard_load=100, replicas=3)
+
+
+def nodes(count: int, *, drained: str = "", zones: str = "") -> tuple[Node, ...]:
+    """n1, n2, …. drained: the digits of those that are. zones: a letter for each."""
+    return tuple(
+        Node(f"n{number}", zones[number - 1 : number], str(number) in drained)
+        for number in range(1, count + 1)
+    )
+
+
+def group(name: str, digits: str, *, is_formed: bool = True) -> Group:
+    """A whole one, on the nodes with these digits; the first is its primary."""
+    names = tuple(f"n{digit}" for digit in digits)
+    return Group(name, names, names[0], names, is_formed)
+
+
+def even_keys(values: Iterable[int], load: float, part: int = 0) -> tuple[Key, ...]:
+    """Keys that share a load, all the time."""
+    values = list(values)
+    return tuple(Key(str(value), part, load / len(values) / 2, load / len(values) / 2) for value in values)
+
+
+def table(*shards: Shard, kind: str = "range", name: str = "t", **more: object) -> Table:
+    return Table(name, kind, shards, **more)
+
+
+def over(*groups: str, name: str = "t", **more: object) -> Table:
+    """A small and idle table that is hashed over groups."""
+    shards = (Shard(number, one, 1000, parts=8) for number, one in enumerate(groups))
+    return table(*shards, kind="hash", name=name, **more)
+
+
+def state(members: Sequence[Node] = (), groups: Sequence[Group] = (), *tables: Table) -> State:
+    return State(LIMITS, tuple(members), tuple(groups), tables)
+
+
+def two_groups(*tables: Table) -> State:
+    return state(nodes(6), [group("g1", "123"), group("g2", "456")], *tables)

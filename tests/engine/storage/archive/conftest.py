@@ -1,0 +1,12 @@
+"""No test here sees the user's credentials."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.engine.storage.archive.seaweed import use_made_up_credentials
+
+
+@pytest.fixture(autouse=True)
+def _made_up_credentials(monkeypatch: pytest.MonkeyPatch) -> None:
+    use_made_up_credentials(monkeypatch)
