@@ -22,7 +22,6 @@ from .gateway.services.sessions import Client
 from .session import Session
 from .startup import open_gateway
 from .storage import duck
-from .transactions.compaction.service import Compactor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -68,8 +67,8 @@ class Database:
         self._subscriber: SubscriptionService | None = None
         gateway.open_subscriptions = self._subscription_service
         self._jobs: Jobs | None = None
-        gateway.transactions.on_changed = gateway.shared(Compactor).wake
-        gateway.catalogs.on_tables = gateway.shared(Compactor).wake_for_sorted
+        gateway.transactions.on_changed = gateway.compactor.wake
+        gateway.catalogs.on_tables = gateway.compactor.wake_for_sorted
         gateway.catalogs.on_options = self._wake_jobs
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
@@ -158,7 +157,7 @@ class Database:
 
     def _resume(self) -> None:
         """Go on with what the catalog has an embedded database do by itself. A node begins when it serves."""
-        self.gateway.shared(Compactor).wake_for_sorted()
+        self.gateway.compactor.wake_for_sorted()
         if self.gateway.transactions.cluster_log is None:
             if self.catalog.alerts.defined:
                 self.gateway.alerts.start()
@@ -177,7 +176,7 @@ class Database:
 
     def close_tasks(self) -> None:
         """End the threads of resharding, subscriptions, jobs and compaction, before the database is closed."""
-        for service in (self._subscriber, self._jobs, self.gateway.shared(Compactor)):
+        for service in (self._subscriber, self._jobs, self.gateway.compactor):
             if service is not None:
                 service.close()
         self.gateway.close_tasks()

@@ -32,8 +32,7 @@ from .executor.dml import frame_views, temporary
 from .executor.dml.uploaded_rows import handed_in
 from .executor.privileges import permission
 from .executor.queries import fragments, queries
-from .executor.remote.primary_session import AtPrimary
-from .executor.remote.read_consistency import ReadConsistency
+from .executor.remote.read_consistency import catch_up
 from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
 from .gateway.own_settings import OWN
 from .gateway.results.query_start import Always, WantsArrow
@@ -101,9 +100,7 @@ class Session(DeprecatedLookups):
         self.since = 0.0
         """When it began, in seconds since 1970."""
         generation = database.gateway.transactions.supervisor.generation
-        self.context = Context(
-            database.gateway, lambda: database.plans, pipeline.run, AtPrimary(), ReadConsistency(), name
-        )
+        self.context = Context(database.gateway, lambda: database.plans, pipeline.run, name)
         self.context.client = self.client
         self.context.as_meant = self._as_meant
         self.context.in_duckdb = self._in_duckdb
@@ -468,9 +465,7 @@ class Session(DeprecatedLookups):
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""
         self.resume()
         if self.context.gateway.cluster is not None:
-            from .cluster.forwarding import forwarding
-
-            forwarding.catch_up(self.context)
+            catch_up(self.context)
 
     def cancel(self, why: QueryCanceledError | None = None) -> None:
         """Stop the statement that is running, if one is; it raises QueryCanceledError. why: another one than usual."""

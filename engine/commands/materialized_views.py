@@ -13,12 +13,12 @@ from ..access.roles import RELATION
 from ..catalog.capture import Key
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions, set_clause
-from ..cluster.forwarding.forwarding import catch_up
 from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.derived_tables import REFRESHING, check_owns, owner_of
 from ..executor.dml.subtransactions import as_one
 from ..executor.privileges import permission
+from ..executor.remote.read_consistency import catch_up
 from ..executor.uncommitted_ddl import used_names
 from ..gateway.results.result import Result
 from ..gateway.services.sessions import Client

@@ -21,7 +21,7 @@ from ..parser.show import parse_shown_list
 from ..parser.statement import Statement
 from ..parser.words import Words
 from ..storage import duck
-from ..transactions.compaction.service import Compactor, Request
+from ..transactions.compaction.service import Request
 from ..types import Parameters
 
 _VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
@@ -162,7 +162,7 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
         reasons = ["The session's own transaction has already read or written."]
     else:
         with context.connections.reporting_progress() as report:
-            reasons = context.gateway.shared(Compactor).vacuum(Request(tables, verb == "OPTIMIZE", report))
+            reasons = context.gateway.compactor.vacuum(Request(tables, verb == "OPTIMIZE", report))
     for reason in reasons:
         context.notices.append(
             Notice(f"{verb} has skipped some rows", "01000", detail=reason, severity="WARNING")

@@ -20,6 +20,7 @@ from ..executor.dml import changes, listed_rows, temporary
 from ..executor.privileges import permission
 from ..executor.queries import fragments, queries
 from ..executor.queries.own_rows import seeing_own
+from ..executor.remote.read_consistency import catch_up
 from ..executor.settings import dependencies, on_commit, paths
 from ..executor.translations import is_outdated
 from ..gateway.own_settings import as_written, reading_own
@@ -238,13 +239,13 @@ def _run_in_cluster(
         if error.message != _GONE_TO_GROUPS or HANDED_IN in statement.written:
             raise
         context.at_primary.forget_definitions()
-        forwarding.catch_up(context)
+        catch_up(context)
         raise layout_changes.MovedError from None
     except ProgrammingError as error:
         is_alone = context.connections.transactions.explicit is None and HANDED_IN not in statement.written
         if error.sqlstate != "42P01" or not is_alone:
             raise
-        forwarding.catch_up(context)
+        catch_up(context)
         if not _is_for_groups(context, statement):
             raise
     # This node had not heard yet that the table is over groups.
@@ -504,7 +505,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
         return not _sees_nothing(statement)
     if system_tables_in(sql):  # Who only watches the database must not keep them from filling.
-        return context.at_primary.destinations.names_tables(context, sql)
+        return context.names.may_occur_in(sql)
     return changes.has_changes_within(context, statement)
 
 

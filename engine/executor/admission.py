@@ -130,7 +130,7 @@ def _spread(context: Context, statement: Statement) -> int:
     if kind in _LOADS or len(names) < len(
         sources
     ):  # Files, frames and the CTEs of catalog queries do not count.
-        names = [name for name in names if context.at_primary.destinations.is_defined(context, name[-1])]
+        names = [name for name in names if name[-1].lower() in context.names.relations]
     table = context.gateway.find_placed(names[0]) if len(names) == 1 else None
     if table is None:
         return int(bool(names))

@@ -23,6 +23,9 @@ from ..parser.statement import Statement
 from ..parser.text_cache import by_text
 from ..transactions.locks import Resource
 from . import layout_changes
+from .catalog_names import CatalogNames
+from .remote.primary_session import AtPrimary
+from .remote.read_consistency import ReadConsistency
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
@@ -39,8 +42,6 @@ if TYPE_CHECKING:
     from ..types import Parameters
     from .prepared_statements import Prepared
     from .remote.group_sessions import GroupSessions
-    from .remote.primary_session import AtPrimary
-    from .remote.read_consistency import ReadConsistency
     from .settings.emulated_settings import Value
     from .translations import Translated
 
@@ -84,6 +85,7 @@ class Context:
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
     in_duckdb: Callable[[str], str]
     """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
+    _names: CatalogNames | None = None
     is_subscriber = False
     """Whether it applies a subscription, and so may change mirrored tables."""
     rerun_for_arrow: tuple[int, ...] = ()
@@ -104,8 +106,6 @@ class Context:
         gateway: Gateway,
         plans: Callable[[], PlanCache],
         run: Callable[[Context, Statement, Parameters], Result],
-        at_primary: AtPrimary,
-        reads: ReadConsistency,
         session: str = "",
     ) -> None:
         self.gateway = gateway
@@ -116,10 +116,10 @@ class Context:
             before_commit=gateway.sequences.settle,
             settings_version=lambda: gateway.settings_version,
         )
-        self.at_primary = at_primary
+        self.at_primary = AtPrimary()
         self.group_sessions: GroupSessions | None = None
         self.held_commits: Hold | None = None
-        self.reads = reads
+        self.reads = ReadConsistency()
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)
         self.parsed = ParsedTexts(gateway)
         self.collations = Collations(partial(self.connections.reader, None), lambda: gateway.catalog.grouped)
@@ -218,6 +218,14 @@ class Context:
     def wants_returned(self) -> WantsArrow | None:
         """Which rows of RETURNING come as Arrow in the statement that runs."""
         return self.wants_arrow or self.wants_exact
+
+    @property
+    def names(self) -> CatalogNames:
+        """The names in the current catalog."""
+        catalog = self.gateway.catalog
+        if self._names is None or self._names.version != catalog.version:
+            self._names = CatalogNames.of(catalog)
+        return self._names
 
     @property
     def plans(self) -> PlanCache:

@@ -30,6 +30,7 @@ from ..storage.directory import DataDirectory
 from ..storage.error_monitor import error_monitor
 from ..storage.memory_budget import MemoryBudget
 from ..storage.scratch import Scratch
+from ..transactions.compaction.service import Compactor
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import quote_string
@@ -108,6 +109,7 @@ class Gateway:
         self._inform_transactions()
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.sequences = SequenceBlocks(self)
+        self.compactor = Compactor(self.transactions, lambda: self.catalog)
         self.open_alerts_session: Callable[[str], AskingSession] | None = None
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
         self.moot_alerts: Callable[[], Collection[str]] = tuple

@@ -109,6 +109,7 @@ _ESCAPED = regex(
 )
 _CONTROLS = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _COMMENT_MARK = regex(r"/\*|\*/")
+_PLAIN_START = re.compile(r"[ \n]*([A-Za-z]+)(?:[ \n;]|\Z)")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
 
 
@@ -154,6 +155,13 @@ def read_lexemes(text: str, position: int = 0) -> Iterator[Lexeme]:
             end, kind = found.end(), _GROUP_KINDS.get(group, Kind.STRING)
         yield Lexeme(kind, text[position:end], position)
         position = end
+
+
+def first_word(text: str) -> str:
+    """Return the word that a text begins with, in upper case, or an empty string. The rest is not tokenized."""
+    if plain := _PLAIN_START.match(text):
+        return plain[1].upper()
+    return next((lexeme.upper for lexeme in read_lexemes(text) if lexeme.kind is not Kind.COMMENT), "")
 
 
 def significant(text: str) -> list[Lexeme]:

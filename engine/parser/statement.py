@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from .classify import Classified, StatementKind, classify, names_files
+from .lexer import first_word
 from .split import single_statement
 
 
@@ -17,6 +18,8 @@ class Statement:
 
     def __init__(self, written: str) -> None:
         self.written = written
+        self.verb = first_word(written)
+        """Its first word. The fast paths go by this, since `kind` tokenizes the whole text."""
 
     @cached_property
     def text(self) -> str:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from ..errors import ProgrammingError
+from ..errors import Notice, ProgrammingError
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..types import Column, Parameters
+from .client import PostgresClient
 
 
 class Statement:
@@ -36,3 +37,19 @@ def refuse_parameters(parameters: Parameters) -> None:
     """Raise ProgrammingError if there are any."""
     if parameters:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
+
+
+class Warned(Statement):
+    """A statement that does nothing but tell the client something."""
+
+    def __init__(self, state: PostgresClient, tag: str, warning: Notice) -> None:
+        self._state = state
+        self._tag = tag
+        self._warning = warning
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Leave the warning."""
+        refuse_parameters(parameters)
+        self._state.check_usable()
+        self._state.tell(self._warning)
+        return Result((), self._tag)

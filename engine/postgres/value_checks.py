@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import field
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..catalog.model import Table
 from ..commands.describe import parameter_count
@@ -29,14 +29,11 @@ from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.names import folded, name_at
 from ..parser.reader import Piece, Reader, assignments
 from ..parser.writable_ctes import changes_within
-from ..session import Session
 from ..storage import duck
 from ..types import Column, quote_identifier, quote_string
+from .client import ClientSession, PostgresClient
 from .column_bounds import Bound, bound_of, named
 from .dialect.edits import Edit, edited
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _REMEMBERED_TEXTS, _LONG = 256, 16_384
 _WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
@@ -91,7 +88,7 @@ class KnownTexts:
         self._found: dict[str, Written] = {}
 
     def written(
-        self, state: ClientState, sql: str, kind: StatementKind, *, guards_all: bool = False
+        self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
     ) -> Written | None:
         """As the function of this name, which is asked again when definitions or `round_numeric` have changed."""
         if kind not in _WRITES and not _nested_writes(sql, kind):
@@ -112,7 +109,7 @@ class KnownTexts:
 
 
 def written(
-    session: Session, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
+    session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
 ) -> Written | None:
     """What a statement writes into such columns; None if that is nothing that must be looked at.
 
@@ -145,7 +142,7 @@ def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
 
 
 def _of_write(
-    session: Session, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
+    session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
 ) -> Written | None:
     target = _target(session, sql)
     if target is None:
@@ -173,7 +170,7 @@ class _Target:
     table: Table | None
 
 
-def _target(session: Session, sql: str) -> _Target | None:
+def _target(session: ClientSession, sql: str) -> _Target | None:
     found = _TARGET.match(sql)
     if found is not None:
         named_at = name_at(significant(found[1]), 0)
@@ -231,7 +228,7 @@ class _Writing:
     """One statement, while it is looked at."""
 
     def __init__(
-        self, session: Session, sql: str, target: _Target, bounds: dict[str, Bound], *, guards_all: bool
+        self, session: ClientSession, sql: str, target: _Target, bounds: dict[str, Bound], *, guards_all: bool
     ) -> None:
         self._guards_all = guards_all
         self._session = session

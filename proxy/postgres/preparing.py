@@ -23,6 +23,9 @@ from duckraft.engine.parser.explain import parse_explain
 from duckraft.engine.parser.literal_rows import LONG, with_first_row
 from duckraft.engine.parser.literals import selects_literals
 from duckraft.engine.parser.target import name_of_target
+from duckraft.engine.postgres.ddl.recognition import (
+    without_defaults,
+)
 from duckraft.engine.postgres.dialect.additions import goes_by_values, is_about_catalog, translated
 from duckraft.engine.postgres.dialect.additions.time_offsets import ZONED
 from duckraft.engine.postgres.dialect.additions.untyped import types_of_texts
@@ -86,13 +89,6 @@ DEFINITIONS = frozenset(
 )
 OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
 """Kinds of statements that no transaction contains, and that give no rows."""
-_TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
-_PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
-_CONCURRENTLY = re.compile(r"(\s*drop\s+index\s+)concurrently(?=\s)", re.IGNORECASE)
-_SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
-_OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
-_ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
-"""No table has others that inherit from it."""
 _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
 )
@@ -257,7 +253,7 @@ class Preparer:
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
             if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
-        sql = _without_defaults(sql)
+        sql = without_defaults(sql)
         own = find(self._state, sql)
         if own is not None:
             query = getattr(own, "query", "")
@@ -391,20 +387,6 @@ def _session_state(state: ClientState) -> tuple[object, ...]:
     """Returns what a translation depends on in the session. Temporary tables are not in the catalog."""
     context = state.session.context
     return state.rounds_numeric, context.temporaries and context.gateway.names_epoch
-
-
-def _without_defaults(sql: str) -> str:
-    """A definition without words that change nothing, such as LOCAL of a temporary table."""
-    if _SEQUENCE.match(sql):
-        return _OF_SEQUENCE.sub(lambda found: " " * len(found[0]), sql)
-    if found := _ONLY.match(sql) or _CONCURRENTLY.match(sql):
-        return found[1].ljust(found.end()) + sql[found.end() :]
-    found = _TEMPORARY.match(sql)
-    if found is None:
-        return sql
-    if found[1]:  # Blanks take its place, so that positions of errors are those in the client's text.
-        sql = sql[: found.start(1)] + " " * len(found[1]) + sql[found.end(1) :]
-    return _PRESERVING.sub("", sql)
 
 
 def _has_one_text(prepared: Prepared) -> bool:

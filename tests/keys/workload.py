@@ -134,7 +134,7 @@ class Client:
 
 
 def _maintain(database, rng, is_over):
-    session, compactor = database.session(), database.gateway.shared(service.Compactor)
+    session, compactor = database.session(), database.gateway.compactor
     while not is_over.wait(rng.uniform(0, 2 * _MAINTENANCE_PAUSE_S)):
         before = compactor.moved_rows
         try:

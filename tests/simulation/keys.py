@@ -25,7 +25,6 @@ from duckraft.engine.transactions import key_map
 from duckraft.engine.transactions.compaction import steps
 from duckraft.engine.transactions.compaction.policy import EAGER
 from duckraft.engine.transactions.compaction.rounds import Round, ShardHistory
-from duckraft.engine.transactions.compaction.service import Compactor
 
 from .events import Violation
 
@@ -70,7 +69,7 @@ class Simulation:
 
     def run(self):
         with tempfile.TemporaryDirectory() as folder, Database.open(folder, shards=1, threads=1) as database:
-            database.gateway.shared(Compactor).close()
+            database.gateway.compactor.close()
             self._set_up(database)
             with self._patched():
                 actions = (

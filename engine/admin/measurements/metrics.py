@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from ...catalog.alert_rules import Level
 from ...gateway.services.sessions import session_state
 from ...monitoring.metric import Metric, MetricKind, Readings, alone
-from ...transactions.compaction.service import Compactor
 from ...transactions.transaction import State
 from .group_replicas import GroupReplica, RecentReplicas
 
@@ -269,20 +268,20 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_compaction_rounds_total",
         MetricKind.COUNTER,
         "Compactions of a shard: `done`, `yielded` (to a long transaction, a backup or resharding), or `failed`.",
-        lambda gateway: [((one,), count) for one, count in gateway.shared(Compactor).rounds.items()],
+        lambda gateway: [((one,), count) for one, count in gateway.compactor.rounds.items()],
         ("outcome",),
     ),
     Metric(
         "duckraft_compaction_rows_total",
         MetricKind.COUNTER,
         "Live rows that compaction has rewritten.",
-        lambda gateway: alone(gateway.shared(Compactor).moved_rows),
+        lambda gateway: alone(gateway.compactor.moved_rows),
     ),
     Metric(
         "duckraft_compaction_seconds_total",
         MetricKind.COUNTER,
         "Time spent in steps of compaction, including their checkpoints.",
-        lambda gateway: alone(gateway.shared(Compactor).busy_s),
+        lambda gateway: alone(gateway.compactor.busy_s),
     ),
     Metric(
         "duckraft_result_cache_queries_total",

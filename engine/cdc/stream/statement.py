@@ -9,9 +9,9 @@ from functools import partial
 from ...backup.archiver import Archiver
 from ...catalog.capture import capture_setting, is_streamed, streamed_keys
 from ...catalog.uncommitted import Key
-from ...cluster.forwarding import forwarding
 from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
 from ...executor.context import Context
+from ...executor.remote.read_consistency import catch_up
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import LIVE, Result
 from ...gateway.services.access_control import EMBEDDED
@@ -49,7 +49,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     if statement.object_kind == "POSITION":
         return _positions_of(context, parse_names(statement.text, 3))
     asked = parse_subscribe(statement.text, parameters)
-    forwarding.catch_up(context)
+    catch_up(context)
     keys = [_key(context, name, is_past=asked.position is not None) for name in asked.names]
     if len(set(keys)) < len(keys):
         raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")

@@ -51,7 +51,7 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     footprint = footprint_of(context, statement)
     if footprint is None:
         is_read = statement.kind in _READS and bool(named(context, statement))
-        return is_read and (is_primary(context) or not _draws(context, statement))
+        return is_read and (is_primary(context) or not _draws(statement))
     return bool(footprint.distributed) and (
         can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
     )
@@ -87,7 +87,7 @@ def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool
 def _draws(context: Context, statement: Statement) -> bool:
     """Whether a statement that only reads would draw from a sequence. The query of others runs by itself."""
     has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
-    return not has_query and context.at_primary.destinations.draws(context, statement.text)
+    return not has_query and context.names.may_draw(statement.text)
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
@@ -123,14 +123,14 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     """Whether a write draws from a sequence or restarts one, other than by `executor/dml/drawn_values.py`."""
     if statement.kind in EXPLAINS:
         statement = explained(statement)
-    text, kind, draws = statement.text, statement.kind, context.at_primary.destinations.draws
+    text, kind, draws = statement.text, statement.kind, context.names.may_draw
     if not context.gateway.catalog.sequences or kind is StatementKind.LOCK:
         return False
     if kind is StatementKind.TRUNCATE:
         return restarts_identity(text)
     table = context.gateway.find_placed(name_of_target(text) or ("",)) if kind in DML else None
     if table is None:
-        return draws(context, text)
+        return draws(text)
     listed: tuple[str, ...] | None = () if kind is StatementKind.MERGE else None
     if kind is StatementKind.COPY_FROM and (copied := parse_copy(text)) is not None:
         listed = copied.columns
@@ -147,6 +147,4 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
             )
             text = " ".join([*rest, parts.tail])
     described = described_columns(context.gateway, table)
-    return draws(context, text) or bool(
-        left_to_sequences(described, () if "DEFAULT" in text.upper() else listed)
-    )
+    return draws(text) or bool(left_to_sequences(described, () if "DEFAULT" in text.upper() else listed))

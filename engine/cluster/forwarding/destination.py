@@ -12,11 +12,10 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import system_tables_in
-from ...catalog.model import Catalog
 from ...commands.ddl.objects import is_elsewhere
+from ...executor.catalog_names import words_of
 from ...executor.dml.changes import has_changes_within
 from ...executor.dml.temporary import is_about_temporary
-from ...lazy import dataclass
 from ...parser.advisory import parse_advisory
 from ...parser.classify import StatementKind
 from ...parser.explain import parse_explain
@@ -24,10 +23,8 @@ from ...parser.lexer import significant
 from ...parser.literals import selects_literals
 from ...parser.locking import parse_row_locks
 from ...parser.resharding import parse_resharding
-from ...parser.sequences import draws
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
-from ...parser.text_cache import by_text
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -103,146 +100,78 @@ _LISTS_OF_PRIMARY = frozenset({"archive", "standby", "subscriptions", "jobs"})
 _LISTS_OF_CATALOG = frozenset({"tables", "shards", "columns", "statistics", "users", "roles", "grants"})
 """System tables that tell what nodes share; the others tell of nodes, most of all when these have lost each other."""
 
-_WORD = re.compile(r"\w+")
-_MAKES_NAMES = re.compile(r"\bquery|serialized_sql")
-"""`query`, `query_table` and `json_execute_serialized_sql` take texts that may be put together of pieces."""
 _OF_CATALOGS = re.compile(r"\bduckraft_pg\b")
 """Where PostgreSQL's catalog is; texts about it name columns that tables may be called by, too."""
 
 
-@dataclass(frozen=True, slots=True)
-class Names:
-    """What a version of the catalog calls by name, in lower case. drawing: definitions that draw from a sequence.
-
-    are_plain: whether each name is one word, wherever it is written.
-    """
-
-    version: int
-    relations: frozenset[str]
-    drawing: frozenset[str]
-    are_plain: bool
-
-    @classmethod
-    def of(cls, catalog: Catalog) -> Names:
-        """Those of a catalog."""
-        definitions = catalog.definitions
-        relations = frozenset(
-            [name for _, name in (*catalog.tables, *catalog.grouped)]
-            + [one.name.lower() for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
-        )
-        drawing: set[str] = set()
-        while found := {
-            one.name.lower()
-            for one in definitions
-            if one.name.lower() not in drawing and (draws(one.sql) or drawing & _words(one.sql))
-        }:
-            drawing |= found
-        are_plain = all(_WORD.fullmatch(name) for name in relations)
-        return cls(catalog.version, relations, frozenset(drawing), are_plain)
-
-
-class Destinations:
-    """Tells the places of the statements of one session."""
-
-    def __init__(self) -> None:
-        self._names = Names(-1, frozenset(), frozenset(), are_plain=True)
-
-    def place(self, context: Context, statement: Statement) -> Destination:
-        """Where one statement runs. Raises ProgrammingError for one that is misspelt."""
-        sql = statement.text
-        place = _PLACES[statement.kind]
-        if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:
-            return (
-                Destination.PRIMARY
-            )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
-        if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
-            # Who waits for a task does so here, where no failover ends that.
-            return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
-        if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
-            return Destination.PRIMARY  # Which alone sends to the archive.
-        if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
-            return Destination.PRIMARY  # A compaction must not read stale rows.
-        if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
+def destination_of(context: Context, statement: Statement) -> Destination:
+    """Where one statement runs. Raises ProgrammingError for one that is misspelt."""
+    sql = statement.text
+    place = _PLACES[statement.kind]
+    if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:
+        return (
+            Destination.PRIMARY
+        )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
+    if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
+        # Who waits for a task does so here, where no failover ends that.
+        return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
+    if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
+        return Destination.PRIMARY  # Which alone sends to the archive.
+    if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
+        return Destination.PRIMARY  # A compaction must not read stale rows.
+    if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
+        return Destination.HERE
+    match statement.kind:
+        case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
+            # Only the primary does that work. A transaction is not to begin there only for that.
+            is_alone = context.connections.transactions.explicit is None
+            return Destination.PRIMARY if is_alone else Destination.HERE
+        case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
             return Destination.HERE
-        match statement.kind:
-            case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
-                # Only the primary does that work. A transaction is not to begin there only for that.
-                is_alone = context.connections.transactions.explicit is None
-                return Destination.PRIMARY if is_alone else Destination.HERE
-            case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
-                return Destination.HERE
-            case StatementKind.ADVISORY if parse_advisory(sql) is None:
-                place = Destination.READ
-            case StatementKind.ROW_LOCKS if parse_row_locks(sql) is None and not has_changes_within(
-                context, statement
-            ):
-                place = Destination.READ
-            case StatementKind.EXPLAIN:
-                return self._of_explain(context, sql)
-            case _ if place is Destination.PRIMARY and _is_of_this_node(context, statement):
-                return Destination.READ if self.reads_tables(context, sql) else Destination.LISTING
-        if place is not Destination.READ:
-            return place
-        if statement.kind is StatementKind.QUERY and (
-            selects_literals(sql) or self._is_about_nodes(context, sql)
+        case StatementKind.ADVISORY if parse_advisory(sql) is None:
+            place = Destination.READ
+        case StatementKind.ROW_LOCKS if parse_row_locks(sql) is None and not has_changes_within(
+            context, statement
         ):
-            return Destination.HERE
-        # Each node numbers rows in its own way, and a change by rowid goes by the primary's.
-        is_primarys = self.draws(context, sql) or ("rowid" in _words(sql) and self.reads_tables(context, sql))
-        if is_primarys and statement.kind is not StatementKind.COPY_TO:
-            return Destination.PRIMARY
-        return Destination.READ if self.reads_tables(context, sql) else Destination.LISTING
+            place = Destination.READ
+        case StatementKind.EXPLAIN:
+            return _of_explain(context, sql)
+        case _ if place is Destination.PRIMARY and _is_of_this_node(context, statement):
+            return Destination.READ if _reads_tables(context, sql) else Destination.LISTING
+    if place is not Destination.READ:
+        return place
+    if statement.kind is StatementKind.QUERY and (selects_literals(sql) or _is_about_nodes(context, sql)):
+        return Destination.HERE
+    # Each node numbers rows in its own way, and a change by rowid goes by the primary's.
+    is_primarys = context.names.may_draw(sql) or ("rowid" in words_of(sql) and _reads_tables(context, sql))
+    if is_primarys and statement.kind is not StatementKind.COPY_TO:
+        return Destination.PRIMARY
+    return Destination.READ if _reads_tables(context, sql) else Destination.LISTING
 
-    def draws(self, context: Context, sql: str) -> bool:
-        """Whether a text may draw from a sequence, itself or by way of a view or macro."""
-        return draws(sql) or bool(self._known(context).drawing and self._known(context).drawing & _words(sql))
 
-    def reads_tables(self, context: Context, sql: str) -> bool:
-        """Whether a text may read rows of tables of the database, by whatever name."""
-        if system_tables_in(sql) or _OF_CATALOGS.search(sql):
-            return False
-        return self.names_tables(context, sql)
+def _reads_tables(context: Context, sql: str) -> bool:
+    """Whether a text may read rows of tables of the database, by whatever name."""
+    if system_tables_in(sql) or _OF_CATALOGS.search(sql):
+        return False
+    return context.names.may_occur_in(sql)
 
-    def names_tables(self, context: Context, sql: str) -> bool:
-        """Whether a text may name a table, view or macro of the database."""
-        names = self._known(context)
-        words = _words(sql)
-        return bool(names.relations) and (
-            not names.are_plain
-            or bool(words & names.relations)
-            or _MAKES_NAMES.search(sql.lower()) is not None
-        )
 
-    def is_defined(self, context: Context, name: str) -> bool:
-        """Whether a table, view or macro of the database may have this name, in any schema."""
-        return name.lower() in self._known(context).relations
+def _is_about_nodes(context: Context, sql: str) -> bool:
+    """Whether a query reads system tables that tell of nodes, and nothing else."""
+    lists = system_tables_in(sql)
+    return bool(lists) and not (lists & _LISTS_OF_CATALOG or words_of(sql) & context.names.relations)
 
-    def _is_about_nodes(self, context: Context, sql: str) -> bool:
-        """Whether a query reads system tables that tell of nodes, and nothing else."""
-        lists = system_tables_in(sql)
-        return bool(lists) and not (lists & _LISTS_OF_CATALOG or _words(sql) & self._known(context).relations)
 
-    def _of_explain(self, context: Context, sql: str) -> Destination:
-        parts = parse_explain(sql)
-        body = sql[parts.body_start :]
-        inner = self.place(context, Statement(body)) if parts.analyze else Destination.READ
-        return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
-
-    def _known(self, context: Context) -> Names:
-        catalog = context.gateway.catalog
-        if self._names.version != catalog.version:
-            self._names = Names.of(catalog)
-        return self._names
+def _of_explain(context: Context, sql: str) -> Destination:
+    parts = parse_explain(sql)
+    body = sql[parts.body_start :]
+    inner = destination_of(context, Statement(body)) if parts.analyze else Destination.READ
+    return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
 
 
 def runs_prepared(sql: str) -> bool:
     """Whether a statement is EXECUTE: what it runs finds its own place."""
     return significant(sql)[0].upper == "EXECUTE"
-
-
-@by_text
-def _words(text: str) -> frozenset[str]:
-    return frozenset(_WORD.findall(text.lower()))
 
 
 def _is_of_this_node(context: Context, statement: Statement) -> bool:

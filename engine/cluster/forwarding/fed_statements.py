@@ -77,13 +77,13 @@ def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
 
 def reads_only_here(context: Context, query: str) -> bool:
     """Whether a query reads something that no other node has, and nothing of what all nodes share."""
-    if context.at_primary.destinations.draws(context, query):
+    if context.names.may_draw(query):
         return False
     try:
         uses = uses_of_query(context.connections.gateway, query)
     except ProgrammingError:
         return False  # Whoever runs it says what is wrong.
-    if any(context.at_primary.destinations.is_defined(context, call.name[-1]) for call in uses.calls):
+    if any(call.name[-1].lower() in context.names.relations for call in uses.calls):
         return False
     if any(_is_shared(context, name) for name in uses.reads):
         return False

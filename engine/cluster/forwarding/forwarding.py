@@ -131,26 +131,6 @@ def run(
     return held(attempt, ends_at, cluster)
 
 
-def catch_up(context: Context) -> None:
-    """Return when this node has the definitions that the session must see now. Raises OperationalError (57P03).
-
-    For whatever looks at the database beside the session's statements, such as the types that a client asks for.
-    """
-    cluster, at_primary = context.gateway.cluster, context.at_primary
-    if cluster is not None:
-        has_none_there = at_primary.transaction is None
-        wait = context.reads.wait_for_definitions if has_none_there else at_primary.learn_definitions
-        held(partial(wait, cluster), time.monotonic() + at_primary.failover_timeout_s, cluster)
-
-
-def wait_for_rows(context: Context) -> None:
-    """Return when this node has the rows that the session must see now. Raises OperationalError (57P03)."""
-    cluster = context.gateway.cluster
-    if cluster is not None:
-        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
-        held(partial(context.reads.wait, cluster), ends_at, cluster)
-
-
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
     """Have the session's transaction be one at the primary, once there is one. Raises errors.Error."""
     ends_at = time.monotonic() + context.at_primary.failover_timeout_s
@@ -496,9 +476,7 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
 
 def _check_draws_nothing(context: Context, statement: Statement) -> None:
     """Refuse what would draw from a sequence on this node: the next value is known at the primary alone."""
-    if statement.kind in _DRAWS_NOTHING_HERE or not context.at_primary.destinations.draws(
-        context, statement.text
-    ):
+    if statement.kind in _DRAWS_NOTHING_HERE or not context.names.may_draw(statement.text):
         return
     if statement.kind is StatementKind.PREPARED and not runs_prepared(statement.text):
         return

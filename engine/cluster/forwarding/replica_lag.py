@@ -15,7 +15,7 @@ from ...executor.remote.failover_wait import is_refusal
 from ...parser.classify import StatementKind
 from ...parser.explain import parse_explain
 from ...parser.statement import Statement
-from .destination import Destination
+from .destination import Destination, destination_of
 from .fed_statements import reads_only_shared
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there
 
     is_there: whether the session's transaction is one at the primary.
     """
-    place = context.at_primary.destinations.place(context, statement)
+    place = destination_of(context, statement)
     if place in (Destination.HERE, Destination.PRIMARY):
         return place
     version = context.gateway.catalog.version
@@ -43,7 +43,7 @@ def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there
         context.at_primary.learn_definitions(cluster)
     # What a name means may have changed: a new view may draw from a sequence.
     is_known = version == context.gateway.catalog.version
-    return place if is_known else context.at_primary.destinations.place(context, statement)
+    return place if is_known else destination_of(context, statement)
 
 
 def can_read_there(context: Context, cluster: Cluster, statement: Statement) -> bool:
@@ -53,9 +53,9 @@ def can_read_there(context: Context, cluster: Cluster, statement: Statement) -> 
     if statement.kind is not StatementKind.QUERY or has_snapshot or statement.names_files:
         return False
     context.reads.wait_for_definitions(cluster)  # What the names in it mean.
-    return context.at_primary.destinations.place(
-        context, statement
-    ) is Destination.READ and reads_only_shared(context, statement.text)
+    return destination_of(context, statement) is Destination.READ and reads_only_shared(
+        context, statement.text
+    )
 
 
 def _wait_for_listing(context: Context, cluster: Cluster) -> None:

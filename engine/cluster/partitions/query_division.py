@@ -16,6 +16,7 @@ from ...commands.ddl.user_types import written_out
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
+from ...executor.remote.read_consistency import catch_up
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
@@ -28,7 +29,6 @@ from ...storage import interruption
 from ...types import Column, Parameters
 from ..distributed.connections.metadata_group import takes_part
 from ..distributed.names.named_tables import named
-from ..forwarding import forwarding
 from . import registry
 from .addresses import addresses
 from .keepers import Keepers, keep_at_home, keep_in_groups
@@ -71,7 +71,7 @@ _Divided = tuple["pa.Schema", Sequence[_Partition]]
 
 def divide(context: Context, sql: str, parameters: Parameters) -> Result:
     """Open the partitions of a query, and tell them. Raises errors.Error."""
-    forwarding.catch_up(context)
+    catch_up(context)
     statement = Statement(context.as_meant(sql))
     if statement.kind is not StatementKind.QUERY:
         raise ProgrammingError(
@@ -122,7 +122,7 @@ def _by_shards(
             if not (error.retryable and left and is_alone):
                 raise
             interruption.check()
-            forwarding.catch_up(context)
+            catch_up(context)
         else:
             break
     return divided
@@ -178,7 +178,7 @@ def _kept(
     if tables:
         groups = groups_for(tables)
         kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
-        forwarding.catch_up(context)
+        catch_up(context)
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
         return [_Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()]

@@ -19,6 +19,7 @@ from ...commands.transactions import own_transaction
 from ...errors import ProgrammingError
 from ...executor.dml.uploaded_rows import handed_in
 from ...executor.privileges import permission
+from ...executor.remote.read_consistency import catch_up
 from ...gateway.home import HOME
 from ...gateway.results.query_start import Opening, exactly
 from ...gateway.results.result import Result
@@ -33,7 +34,6 @@ from ...storage.row_files import RowFiles, closed
 from ...storage.rows import HANDED_IN
 from ...types import Column, quote_identifier
 from ..distributed.names.named_tables import find
-from ..forwarding import forwarding
 from . import registry
 from .addresses import addresses
 
@@ -64,7 +64,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     """Open one for a table, named as in SQL, if the session may insert into that. Raises errors.Error."""
     if on_conflict not in _INSERTS:
         raise malformed()
-    forwarding.catch_up(context)
+    catch_up(context)
     table = _table(context, named)
     # In full: a temporary table that comes later must not get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])

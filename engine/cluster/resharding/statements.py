@@ -27,9 +27,9 @@ from ...errors import (
     ProgrammingError,
     QueryCanceledError,
 )
+from ...executor.remote.read_consistency import catch_up
 from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
 from ...storage import interruption
-from ..forwarding.forwarding import catch_up
 from . import clauses, layouts, legacy_tables, planning, preparation, requested_layouts, tasks
 from .runner import Runners
 from .site.requests import serve

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from dataclasses import field
 
 from ...catalog.model import Definition, Table
-from ...cluster.forwarding.forwarding import catch_up
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.subtransactions import as_one
+from ...executor.remote.read_consistency import catch_up
 from ...gateway.columns import described_columns
 from ...gateway.composed import at_position
 from ...gateway.connections.reach import reached

@@ -14,17 +14,17 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar, cast
 
-from ...cluster.distributed.connections.metadata_group import open_beside
-from ...errors import Error, NotSupportedError, OperationalError, SerializationError
+from ...errors import Error, InternalError, NotSupportedError, OperationalError, SerializationError
 from ...gateway.participants.markers import OVER_VIEWS, PLANNED, marked
 from ...gateway.results.result import Result
+from ...gateway.services.sessions import Client
 from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
 from .. import fencing
 from ..queries.fragment_schemas import KnownForms
-from .failover_wait import is_refusal
+from .failover_wait import TURN_S, held, is_refusal
 from .primary_session import labelled, unknown_outcome
 from .repeated_settings import Setting, settings, statement
 from .stale_plans import ConfirmedVersions, PlannedTables, confirm
@@ -455,3 +455,18 @@ def sessions_of(context: Context) -> GroupSessions:
             )
         context.group_sessions = GroupSessions(context, context.gateway.groups)
     return context.group_sessions
+
+
+def open_beside(context: Context, timeout_s: float) -> PrimarySession:
+    """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
+    cluster, open_here = context.gateway.cluster, context.gateway.open_session
+    if open_here is None:
+        raise InternalError("cannot open a session on the metadata group")
+    if cluster is None:
+        return open_here(labelled(context, Client()))
+    client = labelled(context, Client(node=cluster.node))
+    return held(
+        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
+        time.monotonic() + timeout_s,
+        cluster,
+    )

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ...errors import Error, InterfaceError, OperationalError, SerializationError
@@ -30,7 +30,6 @@ from .repeated_settings import Setting, settings, statement
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...cluster.forwarding.destination import Destinations
     from ...gateway.results.arrow import ArrowRows
     from ...gateway.services.cluster import Cluster, PrimarySession
     from ...gateway.services.sessions import Client
@@ -71,15 +70,6 @@ class AtPrimary:
         self._knows_definitions = False
         self._is_labelled = False
         self._asked_to_stop_at: float | None = None
-
-    @cached_property
-    def destinations(self) -> Destinations:
-        """Tells which statements run there."""
-        from ...cluster.forwarding.destination import (
-            Destinations,
-        )  # Late: most sessions are of databases that are not in a cluster.
-
-        return Destinations()
 
     @property
     def is_idle(self) -> bool:

@@ -8,14 +8,17 @@ committed (`Cluster`).
 
 from __future__ import annotations
 
+import time
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
 from ...parser.consistency import Consistency
-from .failover_wait import TURN_S
+from .failover_wait import TURN_S, held
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
+    from ..context import Context
 
 
 class ReadConsistency:
@@ -67,3 +70,23 @@ class ReadConsistency:
         except OperationalError:
             return False
         return True
+
+
+def catch_up(context: Context) -> None:
+    """Return when this node has the definitions that the session must see now. Raises OperationalError (57P03).
+
+    For whatever looks at the database beside the session's statements, such as the types that a client asks for.
+    """
+    cluster, at_primary = context.gateway.cluster, context.at_primary
+    if cluster is not None:
+        has_none_there = at_primary.transaction is None
+        wait = context.reads.wait_for_definitions if has_none_there else at_primary.learn_definitions
+        held(partial(wait, cluster), time.monotonic() + at_primary.failover_timeout_s, cluster)
+
+
+def wait_for_rows(context: Context) -> None:
+    """Return when this node has the rows that the session must see now. Raises OperationalError (57P03)."""
+    cluster = context.gateway.cluster
+    if cluster is not None:
+        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
+        held(partial(context.reads.wait, cluster), ends_at, cluster)

@@ -14,9 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
-
-from duckraft.proxy.postgres.statements.copying import home_of
 
 from ...errors import DataError, ProgrammingError
 from ...gateway.composed import Composed, in_statement
@@ -28,15 +25,13 @@ from ...parser.lexer import Kind
 from ...parser.names import folded, name_at
 from ...parser.reader import Reader
 from ...types import Column, Parameters, quote_identifier, quote_string
+from ..client import PostgresClient, home_of
 from ..column_bounds import Bound, bound_of, named
 from ..dialect.additions.tables import table_named
 from ..dialect.edits import Edit, in_order
 from ..statement import Statement, refuse_parameters
 from .identity_actions import IdentityAction, drop_unused, identity_action, own_sequence
 from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +59,7 @@ class AlterTable(Statement):
 
     kind = StatementKind.ALTER
 
-    def __init__(self, state: ClientState, name: tuple[str, ...], actions: list[_Action]) -> None:
+    def __init__(self, state: PostgresClient, name: tuple[str, ...], actions: list[_Action]) -> None:
         self._state = state
         self._name = name
         self._table = ".".join(map(quote_identifier, home_of(state, name)))
@@ -123,7 +118,7 @@ class AlterTable(Statement):
                 raise named(error) from None
 
 
-def find_alter_table(state: ClientState, sql: str) -> Statement | None:
+def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
     """The ALTER TABLE in `sql`, if it has what only PostgreSQL knows. Raises errors.Error."""
     reader = Reader(sql)
     if (reader.word(0), reader.word(1)) != ("ALTER", "TABLE") or classify(sql).kind is StatementKind.ADMIN:
@@ -151,14 +146,14 @@ def find_alter_table(state: ClientState, sql: str) -> Statement | None:
     return AlterTable(state, name, actions)
 
 
-def _is_ours(state: ClientState, name: tuple[str, ...], action: _Action) -> bool:
+def _is_ours(state: PostgresClient, name: tuple[str, ...], action: _Action) -> bool:
     """Whether there is more to an action than the engine does."""
     if action.drops:
         return own_sequence(state, name, action.column) is not None
     return (action.numbering or action.longest or action.of_identity) is not None
 
 
-def _is_there(state: ClientState, name: tuple[str, ...], reader: Reader, first: int) -> bool:
+def _is_there(state: PostgresClient, name: tuple[str, ...], reader: Reader, first: int) -> bool:
     """Whether an action adds a column IF NOT EXISTS that the table has."""
     index = first + (2 if reader.word(first + 1) == "COLUMN" else 1)
     words = [reader.word(at) for at in (first, index, index + 1, index + 2)]

@@ -10,9 +10,6 @@ Leaves to others: what the types are (`duckraft.engine.parser.declared_types`), 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
-
-from duckraft.proxy.postgres.statements.copying import home_of
 
 from ...gateway.composed import Composed, in_statement
 from ...gateway.results.result import Result
@@ -23,12 +20,10 @@ from ...parser.lexer import Kind, Lexeme
 from ...parser.names import name_at
 from ...parser.words import Words
 from ...types import Parameters, quote_identifier, quote_string
+from ..client import PostgresClient, home_of
 from ..dialect.additions.tables import table_named
 from ..statement import Statement, refuse_parameters
 from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +46,7 @@ class CreateTable(Statement):
     kind = StatementKind.CREATE_TABLE
 
     def __init__(
-        self, state: ClientState, sql: str, name: tuple[str, ...], parts: list[_Part], *, is_there: bool
+        self, state: PostgresClient, sql: str, name: tuple[str, ...], parts: list[_Part], *, is_there: bool
     ) -> None:
         self._state = state
         self._sql = sql
@@ -94,7 +89,7 @@ class CreateTable(Statement):
             return self._state.run(composed.sql)
 
 
-def find_create_table(state: ClientState, sql: str) -> Statement | None:
+def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
     """The CREATE TABLE in `sql`, if it has parts that only PostgreSQL knows."""
     words = Words(sql, "")
     words.take("CREATE")

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
-from typing import TYPE_CHECKING
 
 from ...errors import Error, NotSupportedError, QueryCanceledError
 from ...gateway.results.result import Result
@@ -21,10 +20,8 @@ from ...parser.classify import StatementKind, classify
 from ...parser.reader import Reader
 from ...parser.words import Words
 from ...types import Parameters
+from ..client import PostgresClient
 from ..statement import Statement, refuse_parameters
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _USAGE = "DO $$ BEGIN statement; … [EXCEPTION WHEN condition THEN NULL;] END $$"
 _HINT = (
@@ -91,8 +88,8 @@ class DoBlock(Statement):
 
     def __init__(
         self,
-        state: ClientState,
-        find: Callable[[ClientState, str], object],
+        state: PostgresClient,
+        find: Callable[[str], object],
         steps: tuple[_Step, ...],
         handlers: tuple[tuple[frozenset[str], tuple[_Step, ...]], ...],
     ) -> None:
@@ -134,7 +131,7 @@ class DoBlock(Statement):
     def _take(self, steps: tuple[_Step, ...]) -> None:
         for step in steps:
             if isinstance(step, str):
-                own = self._find(self._state, step)
+                own = self._find(step)
                 (own.run() if isinstance(own, Statement) else self._state.run(step)).close()
             elif self._state.run(f"SELECT ({step.condition}) IS TRUE").fetchall() == [(True,)]:
                 self._take(step.steps)
@@ -148,7 +145,7 @@ def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:
         yield from (step,) if isinstance(step, str) else _texts(step.steps + step.otherwise)
 
 
-def find_do(state: ClientState, sql: str, find: Callable[[ClientState, str], object]) -> Statement:
+def find_do(state: PostgresClient, sql: str, find: Callable[[str], object]) -> Statement:
     """The DO in `sql`. Raises ProgrammingError, and NotSupportedError for more of PL/pgSQL than there is."""
     words = Words(sql, _USAGE)
     words.expect("DO")

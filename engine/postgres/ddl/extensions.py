@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from duckraft.proxy.postgres.statements.ending import Warned
-
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...parser.words import Words
+from ..client import PostgresClient
 from ..pg_catalog.static import EXTENSIONS
-from ..statement import Statement
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
+from ..statement import Statement, Warned
 
 _USAGE = (
     "CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA name] [VERSION 'text'] [CASCADE], or DROP EXTENSION name"
 )
 
 
-def find_extension(state: ClientState, sql: str) -> Statement | None:
+def find_extension(state: PostgresClient, sql: str) -> Statement | None:
     """Either in `sql`; None for another statement. Raises errors.Error for an extension that is not there."""
     words = Words(sql, _USAGE)
     verb = words.take_one("CREATE", "DROP")

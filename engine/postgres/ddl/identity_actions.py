@@ -8,8 +8,6 @@ Leaves to others: the transaction around it (`alter_table.py`), options of seque
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from ...catalog.model import Sequence
 from ...errors import Notice, ProgrammingError
 from ...gateway.column_sequences import column_sequences
@@ -17,11 +15,9 @@ from ...lazy import dataclass
 from ...parser.names import folded
 from ...parser.reader import Reader
 from ...types import quote_identifier
+from ..client import PostgresClient
 from ..dialect.additions.tables import table_named
 from .serial_columns import drop_sequence, give_sequence, name_of
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _OPTIONS = frozenset({"GENERATED", "INCREMENT", "START", "MINVALUE", "MAXVALUE", "CYCLE", "NO", "CACHE"})
 
@@ -35,7 +31,7 @@ class IdentityAction:
     generated: str = ""
     options: str = ""
 
-    def run(self, state: ClientState, name: tuple[str, ...], column: str) -> None:
+    def run(self, state: PostgresClient, name: tuple[str, ...], column: str) -> None:
         """Do it to a column of the table of this name. Raises errors.Error."""
         table, sequence = table_named(state.session.context, name), own_sequence(state, name, column)
         if table is None or sequence is None or not sequence.identity:
@@ -71,7 +67,7 @@ def identity_action(reader: Reader, start: int) -> IdentityAction | None:
     return IdentityAction(generated=generated, options=options.strip())
 
 
-def own_sequence(state: ClientState, name: tuple[str, ...], column: str) -> Sequence | None:
+def own_sequence(state: PostgresClient, name: tuple[str, ...], column: str) -> Sequence | None:
     """The one from which a column draws, if its table owns it. Raises errors.Error."""
     context = state.session.context
     state.session.catch_up()
@@ -82,7 +78,7 @@ def own_sequence(state: ClientState, name: tuple[str, ...], column: str) -> Sequ
     return sequence if sequence is not None and sequence.owner == table.key else None
 
 
-def drop_unused(state: ClientState, sequence: Sequence) -> None:
+def drop_unused(state: PostgresClient, sequence: Sequence) -> None:
     """Drop a sequence whose column is gone, unless another one draws from it. Raises errors.Error."""
     gateway = state.session.context.gateway
     state.session.catch_up()

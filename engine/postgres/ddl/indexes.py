@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 from itertools import count
-from typing import TYPE_CHECKING
 
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, in_statement
@@ -23,10 +22,8 @@ from ...parser.names import name_at
 from ...parser.reader import Reader
 from ...parser.words import Words
 from ...types import Parameters, quote_identifier, quote_string
+from ..client import PostgresClient
 from ..statement import Statement, refuse_parameters
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _MISSING_METHODS = frozenset({"GIN", "GIST", "SPGIST", "BRIN", "BLOOM", "IVFFLAT"})
 _OF_JSON = re.compile(r"(?:->>?|#>>?|@>|<@|\?)\(?|jsonb?_\w+\(", re.IGNORECASE)
@@ -55,7 +52,7 @@ class CreateIndex(Statement):
 
     kind = StatementKind.CREATE_INDEX
 
-    def __init__(self, state: ClientState, index: _Index) -> None:
+    def __init__(self, state: PostgresClient, index: _Index) -> None:
         self._state = state
         self._index = index
 
@@ -92,7 +89,7 @@ class CreateIndex(Statement):
         )
 
 
-def find_create_index(state: ClientState, sql: str) -> Statement | None:
+def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
     """The CREATE INDEX in `sql`; None for another statement, and for one that DuckDB takes as it is."""
     reader = Reader(sql)
     is_unique = reader.word(1) == "UNIQUE"
@@ -178,7 +175,9 @@ class RenameIndex(Statement):
 
     kind = StatementKind.ALTER
 
-    def __init__(self, state: ClientState, name: tuple[str, ...], new_name: str, *, if_exists: bool) -> None:
+    def __init__(
+        self, state: PostgresClient, name: tuple[str, ...], new_name: str, *, if_exists: bool
+    ) -> None:
         self._state = state
         self._name = name
         self._new_name = new_name
@@ -237,7 +236,7 @@ def _written(name: tuple[str, ...]) -> str:
     return ".".join(map(quote_identifier, name))
 
 
-def find_alter_index(state: ClientState, sql: str) -> Statement | None:
+def find_alter_index(state: PostgresClient, sql: str) -> Statement | None:
     """The ALTER INDEX in `sql`; None for another statement. Raises errors.Error."""
     words = Words(sql, _RENAME_USAGE)
     if not words.take("ALTER", "INDEX"):

@@ -9,7 +9,6 @@ Leaves to others: a sequence that no table owns, for a client that speaks DuckDB
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ...catalog.model import Sequence, Table
 from ...errors import ProgrammingError
@@ -20,12 +19,10 @@ from ...parser.dialect import Dialect
 from ...parser.names import name_at
 from ...parser.words import Words
 from ...types import Parameters, quote_identifier, quote_string
+from ..client import PostgresClient
 from ..dialect.additions.tables import sequence_named, table_named
 from ..statement import Statement, refuse_parameters
 from .serial_columns import drop_sequence, give_sequence, name_of
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 
 class DropSequence(Statement):
@@ -33,7 +30,7 @@ class DropSequence(Statement):
 
     kind = StatementKind.DROP
 
-    def __init__(self, state: ClientState, sql: str, name: tuple[str, ...], *, cascades: bool) -> None:
+    def __init__(self, state: PostgresClient, sql: str, name: tuple[str, ...], *, cascades: bool) -> None:
         self._state = state
         self._sql = sql
         self._name = name
@@ -44,7 +41,9 @@ class DropSequence(Statement):
         refuse_parameters(parameters)
         self._state.session.catch_up()
         sequence = sequence_named(self._state.session.context, self._name)
-        if sequence is None or (sequence.owner is None and self._state.session.dialect is Dialect.DUCKDB):
+        if sequence is None or (
+            sequence.owner is None and self._state.session.context.dialect is Dialect.DUCKDB
+        ):
             return self._state.run(self._sql)
         steps = self._without_defaults(sequence)
         with self._state.as_one():
@@ -77,7 +76,7 @@ class RenameSequence(Statement):
 
     kind = StatementKind.ALTER
 
-    def __init__(self, state: ClientState, name: tuple[str, ...], new_name: str) -> None:
+    def __init__(self, state: PostgresClient, name: tuple[str, ...], new_name: str) -> None:
         self._state = state
         self._name = name
         self._new_name = new_name
@@ -111,7 +110,7 @@ class RenameSequence(Statement):
         return Result((), "ALTER SEQUENCE")
 
 
-def _drawing(state: ClientState, sequence: Sequence) -> list[tuple[Table, str]]:
+def _drawing(state: PostgresClient, sequence: Sequence) -> list[tuple[Table, str]]:
     """The columns whose defaults draw from a sequence."""
     gateway = state.session.context.gateway
     return [
@@ -122,7 +121,7 @@ def _drawing(state: ClientState, sequence: Sequence) -> list[tuple[Table, str]]:
     ]
 
 
-def find_rename_sequence(state: ClientState, sql: str) -> Statement | None:
+def find_rename_sequence(state: PostgresClient, sql: str) -> Statement | None:
     """ALTER SEQUENCE … RENAME TO, or the same by ALTER TABLE; None for another statement. Raises ProgrammingError."""
     words = Words(sql, "ALTER SEQUENCE [IF EXISTS] name RENAME TO new_name")
     if not (words.take("ALTER", "SEQUENCE") or words.take("ALTER", "TABLE")):
@@ -145,7 +144,7 @@ def find_rename_sequence(state: ClientState, sql: str) -> Statement | None:
     return RenameSequence(state, name, new_name)
 
 
-def find_drop_sequence(state: ClientState, sql: str) -> Statement | None:
+def find_drop_sequence(state: PostgresClient, sql: str) -> Statement | None:
     """The DROP SEQUENCE in `sql`; None for another statement. Raises ProgrammingError."""
     words = Words(sql, "DROP SEQUENCE [IF EXISTS] name [CASCADE]")
     if not words.take("DROP", "SEQUENCE"):

@@ -10,19 +10,14 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from itertools import count
-from typing import TYPE_CHECKING
-
-from duckraft.proxy.postgres.statements.copying import home_of
 
 from ...catalog.model import Sequence, Table
 from ...lazy import dataclass
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.names import name_at
 from ...types import quote_identifier
+from ..client import PostgresClient, home_of
 from ..dialect.additions.tables import sequence_named, table_named
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _NUMBERS = {
     "SMALLSERIAL": "SMALLINT",
@@ -83,7 +78,7 @@ def _identity(lexemes: list[Lexeme], start: int, behind: int) -> Numbering:
 
 
 def make_sequence(
-    state: ClientState,
+    state: PostgresClient,
     table: tuple[str, ...],
     column: str,
     numbering: Numbering,
@@ -107,12 +102,12 @@ def make_sequence(
     return name
 
 
-def give_sequence(state: ClientState, sequence: str, table: str, identity: str) -> None:
+def give_sequence(state: PostgresClient, sequence: str, table: str, identity: str) -> None:
     """Have a table own a sequence; both as they are written in SQL. identity: as in `Numbering`."""
     state.run(f"ALTER SEQUENCE {sequence} OWNED BY {table}{identity and ' GENERATED '}{identity}")
 
 
-def drop_sequence(state: ClientState, sequence: Sequence) -> None:
+def drop_sequence(state: PostgresClient, sequence: Sequence) -> None:
     """Drop one from which no column draws any more, whoever owns it. Raises errors.Error."""
     if sequence.owner is not None:
         state.run(f"ALTER SEQUENCE {name_of(sequence)} OWNED BY NONE")

@@ -9,7 +9,6 @@ Leaves to others: casts to such types (`duckraft.engine.postgres.dialect.additio
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from ...errors import Notice, NotSupportedError
 from ...gateway.results.result import Result
@@ -18,13 +17,11 @@ from ...parser.declared_types import DECIMALS, DIGITS, NUMERIC, WrittenType, typ
 from ...parser.names import name_at
 from ...parser.reader import Reader
 from ...types import Parameters
+from ..client import PostgresClient
 from ..dialect.additions.missing_types import STORED_AS_TEXT
 from ..dialect.edits import Edit, edited
 from ..dialect.operands import behind_type
 from ..statement import Statement, refuse_parameters
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _AS_TEXT = (
     "Its values are not validated and are compared as text. Its operators and functions are not available."
@@ -34,7 +31,7 @@ _AS_TEXT = (
 class Substitute(Statement):
     """A statement that runs as another one. tag: that of the client's."""
 
-    def __init__(self, state: ClientState, sql: str, tag: str, warning: Notice | None = None) -> None:
+    def __init__(self, state: PostgresClient, sql: str, tag: str, warning: Notice | None = None) -> None:
         self.kind = classify(sql).kind
         self._state = state
         self._sql = sql
@@ -50,7 +47,7 @@ class Substitute(Statement):
         return Result((), self._tag)
 
 
-def find_type(state: ClientState, sql: str) -> Statement | None:
+def find_type(state: PostgresClient, sql: str) -> Statement | None:
     """A statement about a domain, or the CREATE TYPE of a composite or range type. Raises NotSupportedError."""
     reader = Reader(sql)
     at = 2 if reader.word(0) == "COMMENT" else 1
@@ -92,7 +89,7 @@ def find_type(state: ClientState, sql: str) -> Statement | None:
     return Substitute(state, edited(sql, [Edit(word.start, word.end, "TYPE  ")]), tag)
 
 
-def _base_type(state: ClientState, reader: Reader, start: int) -> str:
+def _base_type(state: PostgresClient, reader: Reader, start: int) -> str:
     end = min(behind_type(reader.lexemes, start), reader.end)
     brackets = "[]" * sum(reader.symbol(at) == "[" for at in range(start, end))
     if (known := type_at(reader.lexemes, start)) is not None:
@@ -103,7 +100,7 @@ def _base_type(state: ClientState, reader: Reader, start: int) -> str:
     return "" if piece is None else piece.text
 
 
-def with_substitute_types(state: ClientState, sql: str) -> str:
+def with_substitute_types(state: PostgresClient, sql: str) -> str:
     """A CREATE TABLE or ALTER TABLE with such columns as text; any other statement as it is."""
     reader = Reader(sql)
     edits = [
@@ -114,7 +111,7 @@ def with_substitute_types(state: ClientState, sql: str) -> str:
     return edited(sql, edits) if edits else sql
 
 
-def _edits(state: ClientState, reader: Reader, column: str, start: int) -> Iterator[Edit]:
+def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> Iterator[Edit]:
     known = type_at(reader.lexemes, start)
     if known is not None and known.name == "numeric" and known.modifiers[:1] > (DIGITS,):
         yield _narrowed(state, column, known)
@@ -140,7 +137,7 @@ def _edits(state: ClientState, reader: Reader, column: str, start: int) -> Itera
     state.tell(_warning(f'column "{column}" of type {name} is stored as text', detail))
 
 
-def _narrowed(state: ClientState, column: str, known: WrittenType) -> Edit:
+def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
     """Replaces a numeric with too many digits, such as Prisma's default, by one that rejects what it cannot store."""
     scale = (*known.modifiers, 0)[1]
     kind = f"numeric({DIGITS},{scale})" if scale <= DECIMALS else "numeric"
@@ -153,12 +150,12 @@ def _narrowed(state: ClientState, column: str, known: WrittenType) -> Edit:
     return Edit(known.start, known.end, kind.ljust(known.end - known.start))
 
 
-def _is_missing(state: ClientState, name: str) -> bool:
+def _is_missing(state: PostgresClient, name: str) -> bool:
     is_of_extension = name.lower() == "inet" and state.session.context.gateway.has_foreign_functions
     return name.lower() in STORED_AS_TEXT and not is_of_extension and not _definition(state, name.lower())
 
 
-def _definition(state: ClientState, name: str) -> str:
+def _definition(state: PostgresClient, name: str) -> str:
     """That of a user's type of this name; empty if there is none."""
     definitions = state.session.context.gateway.catalog.definitions
     return next((one.sql for one in definitions if one.kind == "TYPE" and one.name.lower() == name), "")

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 from ...gateway.results.result import Result
 from ...parser.names import object_name
 from ...types import Parameters
+from ..client import PostgresClient
 from ..statement import Statement
 from .create_table import find_create_table
-
-if TYPE_CHECKING:
-    from duckraft.proxy.postgres.state import ClientState
 
 _TEMPORARY = re.compile(r"\s*create\s+(?:local\s+|global\s+)?temp(?:orary)?\s+table\b", re.IGNORECASE)
 _DROPPED = re.compile(r"\bon\s+commit\s+drop\b", re.IGNORECASE)
@@ -21,7 +18,7 @@ _DROPPED = re.compile(r"\bon\s+commit\s+drop\b", re.IGNORECASE)
 class CreateUntilCommit(Statement):
     """Such a definition, which is part of its transaction. sql: without ON COMMIT DROP."""
 
-    def __init__(self, state: ClientState, sql: str) -> None:
+    def __init__(self, state: PostgresClient, sql: str) -> None:
         self.query = sql
         self._state = state
 
@@ -33,7 +30,7 @@ class CreateUntilCommit(Statement):
         return result
 
 
-def find_create_until_commit(state: ClientState, sql: str) -> Statement | None:
+def find_create_until_commit(state: PostgresClient, sql: str) -> Statement | None:
     """Such a definition in `sql`; None if it is another."""
     found = _DROPPED.search(sql) if _TEMPORARY.match(sql) else None
     if found is None:

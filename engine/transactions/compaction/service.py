@@ -19,8 +19,9 @@ from ...storage.interruption import CancellableLock
 from ...threads import close_at_exit, start_thread
 
 if TYPE_CHECKING:
-    from ...gateway.gateway import Gateway
+    from ...catalog.model import Catalog
     from ..store import ShardStore
+    from ..transactions import Transactions
     from .rounds import ShardHistory
     from .row_groups import ShardTable
 
@@ -54,13 +55,13 @@ class Request:
 class Compactor:
     """The compaction of one database. It is safe for threads."""
 
-    def __init__(self, gateway: Gateway) -> None:
+    def __init__(self, transactions: Transactions, catalog: Callable[[], Catalog]) -> None:
         self.moved_rows = 0
         self.rounds = {"done": 0, "yielded": 0, "failed": 0}
         self.busy_s = 0.0
         """How long all steps have taken."""
-        self._gateway = gateway
-        self._transactions = gateway.transactions
+        self._catalog = catalog
+        self._transactions = transactions
         self._lock = threading.Lock()
         self._stepping = CancellableLock()
         self._closing = threading.Event()
@@ -81,7 +82,7 @@ class Compactor:
 
     def wake_for_sorted(self) -> None:
         """Have the next pass look at the shards with sorted tables, which may be unsorted without a new write."""
-        for table in self._gateway.catalog.tables.values():
+        for table in self._catalog().tables.values():
             for number in table.homes if table.sort_key else ():
                 self.wake(number)
 
@@ -97,7 +98,7 @@ class Compactor:
         """Compact tables now, and return why any were skipped. Raises errors.Error."""
         from .rounds import ShardHistory
 
-        catalog, reasons = self._gateway.catalog, list[str]()
+        catalog, reasons = self._catalog(), list[str]()
         homes = {home for key in catalog.tables.keys() & request.tables for home in catalog.tables[key].homes}
         for index, number in enumerate(sorted(homes)):
             store, history = self._transactions.stores[number], ShardHistory()

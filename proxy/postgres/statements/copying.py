@@ -17,6 +17,7 @@ from duckraft.engine.errors import DataError, Error, IntegrityError, Programming
 from duckraft.engine.executor.dml.point.plans import PointPlans
 from duckraft.engine.gateway.columns import insertable_columns
 from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.postgres.client import home_of
 from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.storage import duck
@@ -286,21 +287,6 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
     if text is None:
         return None
     return CopyIn(state, text) if text.is_in else CopyOut(state, text)
-
-
-def home_of(state: ClientState, name: tuple[str, ...]) -> tuple[str, ...]:
-    """The name as the engine knows it: without the database, and PostgreSQL's schema `public` is `main`."""
-    if len(name) == 2 and name[0].lower() == "pg_temp":
-        return ("temp", name[1])
-    if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():
-        name = name[1:]
-    if (
-        len(name) > 1
-        and name[-2].lower() == "public"
-        and not state.session.context.gateway.has_schema("public")
-    ):
-        return ("main", name[-1])
-    return name
 
 
 def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:

@@ -6,11 +6,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
-from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.text_cache import by_text
 from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.statement import Statement, refuse_parameters
-from duckraft.engine.types import Parameters, quote_identifier
+from duckraft.engine.postgres.statement import Statement, Warned
+from duckraft.engine.types import quote_identifier
 
 from .setting import Change
 
@@ -19,22 +18,6 @@ if TYPE_CHECKING:
 
 
 _NOTHING_OPEN = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
-
-
-class Warned(Statement):
-    """A statement that does nothing but tell the client something."""
-
-    def __init__(self, state: ClientState, tag: str, warning: Notice) -> None:
-        self._state = state
-        self._tag = tag
-        self._warning = warning
-
-    def run(self, parameters: Parameters = None) -> Result:
-        """Leave the warning."""
-        refuse_parameters(parameters)
-        self._state.check_usable()
-        self._state.tell(self._warning)
-        return Result((), self._tag)
 
 
 def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Statement | None:

@@ -9,14 +9,9 @@ Leaves to others: the commit (`transactions/two_phase_commit.py`), queries that 
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 from ....commands.transactions import transact
-from ....errors import InternalError
-from ....executor.remote.failover_wait import TURN_S, held
-from ....executor.remote.primary_session import labelled
-from ....gateway.services.sessions import Client
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
@@ -25,22 +20,6 @@ from ...forwarding import forwarding
 if TYPE_CHECKING:
     from ....executor.context import Context
     from ....gateway.results.result import Result
-    from ....gateway.services.cluster import PrimarySession
-
-
-def open_beside(context: Context, timeout_s: float) -> PrimarySession:
-    """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
-    cluster, open_here = context.gateway.cluster, context.gateway.open_session
-    if open_here is None:
-        raise InternalError("cannot open a session on the metadata group")
-    if cluster is None:
-        return open_here(labelled(context, Client()))
-    client = labelled(context, Client(node=cluster.node))
-    return held(
-        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
-        time.monotonic() + timeout_s,
-        cluster,
-    )
 
 
 def transact_at_home(context: Context, sql: str) -> Result:

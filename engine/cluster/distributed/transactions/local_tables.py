@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 
 from ....errors import Error
 from ....executor.queries.own_rows import changing_own
+from ....executor.remote.group_sessions import open_beside
+from ....executor.remote.read_consistency import wait_for_rows
 from ....executor.used_tables import lock_queried
 from ....gateway.connections.carrying import make_like
 from ....gateway.connections.reach import reached
@@ -30,14 +32,8 @@ from ....storage import duck
 from ....storage.arriving import arriving
 from ....transactions.distributed.steps import HOME
 from ....types import quote_identifier
-from ...forwarding.forwarding import begin_at_primary, wait_for_rows
-from ..connections.metadata_group import (
-    is_bound_at_primary,
-    is_primary,
-    may_lag,
-    open_beside,
-    transact_at_home,
-)
+from ...forwarding.forwarding import begin_at_primary
+from ..connections.metadata_group import is_bound_at_primary, is_primary, may_lag, transact_at_home
 from . import consistent_snapshots
 
 if TYPE_CHECKING:

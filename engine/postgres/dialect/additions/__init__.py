@@ -13,6 +13,7 @@ from functools import partial
 from types import MappingProxyType
 
 from ....executor.context import Context
+from ....executor.remote.read_consistency import catch_up
 from ....gateway.services.databases import MAIN
 from ....parser.declared_types import with_types_in_full
 from ....parser.dialect import Dialect
@@ -140,11 +141,10 @@ def _by_tables(context: Context, sql: str) -> str:
     has_cascade = "truncate" in folded and ("cascade" in folded or "only" in folded)
     if not (has_groups or has_serials or has_identities or has_cascade):
         return sql
-    from ....cluster.forwarding import forwarding
     from . import grouping, identities, serials, tables, truncate_cascade
 
     if has_groups or has_serials or has_cascade:
-        forwarding.catch_up(context)
+        catch_up(context)
     if has_identities:
         sql = identities.without_overriding(context, sql)
     if has_cascade:
@@ -171,12 +171,11 @@ def _rewritten(context: Context, sql: str) -> str:
     is_concerned = (_may_concern(folded) and _CONCERNED.search(sql)) or _WITHOUT_COLUMNS.search(folded)
     if not is_concerned and (database == MAIN or database.lower() not in folded):
         return sql
-    from ....cluster.forwarding import forwarding
     from ...pg_catalog import population
     from ...pg_catalog.activity import process
     from . import catalog_queries
 
-    forwarding.catch_up(context)
+    catch_up(context)
     gateway = context.gateway
     user = context.client.user or "duckraft"
     found = catalog_queries.rewritten(

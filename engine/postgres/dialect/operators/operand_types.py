@@ -17,10 +17,10 @@ from functools import cached_property
 from itertools import pairwise
 
 from ....catalog.model import Catalog, Table
-from ....cluster.forwarding import forwarding
 from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
+from ....executor.remote.read_consistency import catch_up
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....parser.classify import StatementKind, classify
@@ -191,7 +191,7 @@ class Names:
 
     @cached_property
     def _catalog(self) -> Catalog:
-        forwarding.catch_up(self._context)
+        catch_up(self._context)
         return self._context.gateway.catalog
 
     @cached_property

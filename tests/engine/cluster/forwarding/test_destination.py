@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.cluster.forwarding.destination import Destination
+from duckraft.engine.cluster.forwarding.destination import Destination, destination_of
 from duckraft.engine.database import Database
 from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.parser.statement import Statement
@@ -108,7 +108,7 @@ def session() -> Iterator[Session]:
 def test_place(session: Session, kind: StatementKind, sql: str, place: Destination) -> None:
     statement = Statement(sql)
     assert statement.kind is kind
-    assert session.context.at_primary.destinations.place(session.context, statement) is place
+    assert destination_of(session.context, statement) is place
 
 
 def test_no_kind_is_left_out() -> None:

@@ -134,7 +134,7 @@ def test_following_the_hint_of_explain_makes_a_query_read_one_row_group(on_disk,
         f"hint: {alter} may let this query scan fewer rows",
     ]
     session.execute(alter)
-    wait_for(lambda: on_disk.gateway.shared(service.Compactor).rounds["done"])
+    wait_for(lambda: on_disk.gateway.compactor.rounds["done"])
     assert report() == [f"scan of t: 122,880 rows scanned, {matched} matched"]
 
 

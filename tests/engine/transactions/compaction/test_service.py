@@ -9,7 +9,6 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.transactions.compaction import service, steps
-from duckraft.engine.transactions.compaction.service import Compactor
 from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
@@ -163,14 +162,14 @@ def test_space_returns_under_steady_readers(on_disk, monkeypatch):
     with ThreadPoolExecutor(4) as pool:
         readers = [pool.submit(read, on_disk.session()) for _ in range(4)]
         try:
-            until(lambda: on_disk.gateway.shared(Compactor).rounds["done"])
+            until(lambda: on_disk.gateway.compactor.rounds["done"])
             assert stored(on_disk) == (50_000, 1)
         finally:
             is_over.set()
     for reader in readers:
         reader.result()
     assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
-    until(lambda: on_disk.gateway.shared(Compactor)._thread is None)
+    until(lambda: on_disk.gateway.compactor._thread is None)
 
 
 def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypatch, caplog):
@@ -188,7 +187,7 @@ def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypat
     monkeypatch.setattr(service, "_LONGEST_REST_S", 0.01)
     session = thin_out(on_disk.session(), count=100_000)
     until(lambda: stored(on_disk) == (50_000, 1))
-    assert on_disk.gateway.shared(Compactor).rounds["failed"] == 1
+    assert on_disk.gateway.compactor.rounds["failed"] == 1
     assert "Traceback" in caplog.text
     assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
 

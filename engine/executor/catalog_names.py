@@ -1,0 +1,64 @@
+"""This module tells from the words of a text alone whether it may name a relation or draw from a sequence."""
+
+from __future__ import annotations
+
+import re
+
+from ..catalog.model import Catalog
+from ..lazy import dataclass
+from ..parser.sequences import draws
+from ..parser.text_cache import by_text
+
+_WORD = re.compile(r"\w+")
+
+
+_MAKES_NAMES = re.compile(r"\bquery|serialized_sql")
+"""`query`, `query_table` and `json_execute_serialized_sql` take texts that may be put together of pieces."""
+
+
+@dataclass(frozen=True, slots=True)
+class CatalogNames:
+    """What a version of the catalog calls by name, in lower case. drawing: definitions that draw from a sequence.
+
+    are_plain: whether each name is one word, wherever it is written.
+    """
+
+    version: int
+    relations: frozenset[str]
+    drawing: frozenset[str]
+    are_plain: bool
+
+    @classmethod
+    def of(cls, catalog: Catalog) -> CatalogNames:
+        """Those of a catalog."""
+        definitions = catalog.definitions
+        relations = frozenset(
+            [name for _, name in (*catalog.tables, *catalog.grouped)]
+            + [one.name.lower() for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
+        )
+        drawing: set[str] = set()
+        while found := {
+            one.name.lower()
+            for one in definitions
+            if one.name.lower() not in drawing and (draws(one.sql) or drawing & words_of(one.sql))
+        }:
+            drawing |= found
+        are_plain = all(_WORD.fullmatch(name) for name in relations)
+        return cls(catalog.version, relations, frozenset(drawing), are_plain)
+
+    def may_draw(self, sql: str) -> bool:
+        """Return whether a text may draw from a sequence, itself or through a view or macro."""
+        return draws(sql) or bool(self.drawing and self.drawing & words_of(sql))
+
+    def may_occur_in(self, sql: str) -> bool:
+        """Return whether a text may name a table, view or macro of the database."""
+        return bool(self.relations) and (
+            not self.are_plain
+            or bool(words_of(sql) & self.relations)
+            or _MAKES_NAMES.search(sql.lower()) is not None
+        )
+
+
+@by_text
+def words_of(text: str) -> frozenset[str]:
+    return frozenset(_WORD.findall(text.lower()))

@@ -1,0 +1,55 @@
+"""These interfaces are what PostgreSQL's statements need of their client. `proxy/postgres/state.py` implements them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import Protocol
+
+from ..commands.describe import Described
+from ..errors import Notice
+from ..executor.context import Context
+from ..gateway.results.result import Result
+from ..types import Parameters
+
+
+class ClientSession(Protocol):
+    """The methods are those of `Session`."""
+
+    context: Context
+
+    def execute(self, sql: str) -> Result: ...
+    def describe(self, sql: str, declared: Sequence[str | None]) -> Described: ...
+    def catch_up(self) -> None: ...
+
+
+class PostgresClient(Protocol):
+    """The members are those of `ClientState`."""
+
+    dropped_at_end: list[str]
+
+    @property
+    def session(self) -> ClientSession: ...
+    @property
+    def in_transaction(self) -> bool: ...
+    @property
+    def rounds_numeric(self) -> bool: ...
+    def run(self, sql: str, parameters: Parameters = None) -> Result: ...
+    def as_one(self) -> AbstractContextManager[None]: ...
+    def tell(self, notice: Notice) -> None: ...
+    def check_usable(self) -> None: ...
+
+
+def home_of(state: PostgresClient, name: tuple[str, ...]) -> tuple[str, ...]:
+    """The name as the engine knows it: without the database, and PostgreSQL's schema `public` is `main`."""
+    if len(name) == 2 and name[0].lower() == "pg_temp":
+        return ("temp", name[1])
+    if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():
+        name = name[1:]
+    if (
+        len(name) > 1
+        and name[-2].lower() == "public"
+        and not state.session.context.gateway.has_schema("public")
+    ):
+        return ("main", name[-1])
+    return name
