@@ -2,7 +2,7 @@
 
 Leaves to others: how a statement is written (`parser/transaction.py`), what a transaction sees and how it ends
 (`gateway/connections/transactions.py` and `gateway/connections/preparing.py`), that a transaction in which a statement
-has failed takes nothing but its end (`dispatch/pipeline.py`).
+has failed takes nothing but its end (`dispatch/execution.py`).
 """
 
 from __future__ import annotations

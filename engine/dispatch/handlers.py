@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from ..commands import admin_commands, explain, locks, settings, truncate, utility
 from ..commands.ddl import definitions
-from ..executor.context import Context
+from ..executor.context import Context, Handler
 from ..executor.dml import changes
 from ..executor.queries import queries
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..types import Parameters
-
-_Handler = Callable[[Context, Statement, Parameters], Result]
-
 
 # The program starts without the modules of statements that are rare, and take long to load.
 
@@ -77,7 +72,7 @@ def _alter(context: Context, statement: Statement, parameters: Parameters) -> Re
     return definitions.define(context, statement, parameters) if add is None else add()
 
 
-HANDLERS: dict[StatementKind, _Handler] = {
+HANDLERS: dict[StatementKind, Handler] = {
     StatementKind.QUERY: queries.run_query,
     StatementKind.EXPLAIN: explain.explain,
     StatementKind.EXPLAIN_ROUTE: explain.explain_route,

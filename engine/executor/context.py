@@ -46,6 +46,9 @@ if TYPE_CHECKING:
     from .translations import Translated
 
 
+Handler = Callable[["Context", Statement, "Parameters"], "Result"]
+"""A handler runs one statement of a session, and raises errors.Error."""
+
 _statement = by_text(Statement)
 
 
@@ -81,7 +84,7 @@ class Context:
     it has open. as_meant: makes of a text that its client sends inside of a statement what statements get.
     """
 
-    subscribe: Callable[[Context, Statement, Parameters], Result]
+    subscribe: Handler
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
     in_duckdb: Callable[[str], str]
     """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
@@ -105,7 +108,7 @@ class Context:
         self,
         gateway: Gateway,
         plans: Callable[[], PlanCache],
-        run: Callable[[Context, Statement, Parameters], Result],
+        run: Handler,
         session: str = "",
     ) -> None:
         self.gateway = gateway

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Set
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import product
@@ -40,7 +40,7 @@ from ..storage.rows import HANDED_IN
 from ..transactions.transaction import State, Transaction
 from ..transactions.transactions import is_table_lock
 from ..types import Parameters
-from .context import Context
+from .context import Context, Handler
 from .layout_changes import MovedError
 from .used_tables import uses_of, with_foreign_texts
 
@@ -58,12 +58,7 @@ _TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*seria
 """How the names of the functions begin that are told by an argument what they use."""
 
 
-def run_committed(
-    context: Context,
-    statement: Statement,
-    parameters: Parameters,
-    run: Callable[[Context, Statement, Parameters], Result],
-) -> Result:
+def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement once all that it uses is committed. Raises errors.Error; after MovedError it begins anew."""
     catalogs, own = context.gateway.catalogs, context.connections.transactions
     catalog = catalogs.in_force
@@ -74,7 +69,7 @@ def run_committed(
         check_seen(context, own.current, statement)
     _check_not_redefined(context, statement)
     try:
-        result = run(context, statement, parameters)
+        result = proceed(context, statement, parameters)
     except DeadlockError:
         if own.current is None and _has_given_way(context, statement):
             raise MovedError from None

@@ -69,6 +69,12 @@ class Statement:
         return self._classified.or_replace
 
     @property
+    def reads_nothing(self) -> bool:
+        """Whether it is certain to read no table, and so needs no snapshot."""
+        is_plain_setting = self.kind is StatementKind.SETTING and "(" not in self.text
+        return is_plain_setting or self.kind in (StatementKind.TRANSACTION, StatementKind.EMPTY)
+
+    @property
     def names_files(self) -> bool:
         """Whether it may name a CSV or JSON file that it reads."""
         return names_files(self.text, self._classified)

@@ -51,7 +51,7 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     footprint = footprint_of(context, statement)
     if footprint is None:
         is_read = statement.kind in _READS and bool(named(context, statement))
-        return is_read and (is_primary(context) or not _draws(statement))
+        return is_read and (is_primary(context) or not _draws(context, statement))
     return bool(footprint.distributed) and (
         can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
     )

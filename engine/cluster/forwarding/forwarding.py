@@ -24,7 +24,7 @@ from ...commands import locks
 from ...commands.files.input_files import reading_files
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...executor import prepared_statements
-from ...executor.context import Context
+from ...executor.context import Context, Handler
 from ...executor.dml.uploaded_rows import handed_in
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
@@ -63,8 +63,6 @@ from .carried_rows import Source, carried, sources_of
 from .destination import DEFINITIONS, Destination, runs_prepared
 from .fed_statements import collated_rest, reads_only_here, take_apart
 from .replica_lag import can_read_there, placed
-
-RunHere = Callable[[Context, Statement, Parameters], Result]
 
 _READS_NOTHING = re.compile(
     r"\s*(?:insert|update|delete|copy|merge|truncate|begin|start|commit|end|rollback|abort|savepoint|release"
@@ -112,7 +110,7 @@ _DRAWS_NOTHING_HERE = frozenset(
 
 
 def run(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run one statement where it belongs. run_here: runs it on this node. Raises errors.Error."""
     ends_at = time.monotonic() + context.at_primary.failover_timeout_s
@@ -143,7 +141,7 @@ def _find_primary(context: Context, cluster: Cluster) -> None:
 
 
 def _attempt(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     own = context.connections.transactions
     transaction = own.explicit
@@ -165,7 +163,7 @@ def _attempt(
 
 
 def _read_for_other(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run what another node has chosen this one for. Its transactions begin with HOLD SNAPSHOT."""
     is_alone = context.connections.transactions.explicit is None
@@ -176,7 +174,7 @@ def _read_for_other(
 
 
 def _run_on_primary(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     is_alone = context.connections.transactions.explicit is None
     if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
@@ -222,7 +220,7 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
 
 
 def _run_on_replica(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     if statement.kind is StatementKind.TRANSACTION:
         return _transact(context, cluster, statement, parameters, run_here)
@@ -309,7 +307,7 @@ def _fill_here(
     cluster: Cluster,
     statement: Statement,
     parameters: Parameters,
-    run_here: RunHere,
+    run_here: Handler,
 ) -> Result:
     """Fill a table that only this node has with rows that only the transaction at the primary sees."""
     fed = take_apart(context, statement, parameters) if statement.kind in _FED else None
@@ -373,7 +371,7 @@ def _follow_definitions(context: Context, cluster: Cluster) -> None:
 
 
 def _transact(
-    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """A statement about transactions. One that may write begins at the primary with its first statement there."""
     own, at_primary = context.connections.transactions, context.at_primary

@@ -1,7 +1,7 @@
 """The write sets of a session's transaction: its point writes, until it commits or needs them in DuckDB.
 
 Any other statement first *spills* them into the transaction's writers. After that only runs of inserts are buffered.
-Leaves to others: which statements qualify (`executor/dml/point`), and spilling (`dispatch/pipeline.py`).
+Leaves to others: which statements qualify (`executor/dml/point`), and spilling (`dispatch/execution.py`).
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.commands.ddl import ddl
 from duckraft.engine.commands.ddl.transactional import rollback
 from duckraft.engine.database import Database
-from duckraft.engine.dispatch import pipeline
+from duckraft.engine.dispatch import execution
 from duckraft.engine.session import Session
 from tests.engine.commands.ddl.transactional.migration import run
 from tests.engine.executor.support import Beside, until
@@ -80,16 +80,16 @@ def test_they_go_on_with_what_it_has_left(
 def test_a_query_that_is_overtaken_begins_anew(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch, ends: bool
 ) -> None:
-    run_checked = pipeline._run_checked
+    general_path = execution._general_path
 
-    def overtaken(*arguments):
+    def overtaken(*arguments, **options):
         monkeypatch.undo()
         run(session, "BEGIN", "UPDATE t SET v = 100", "CREATE TABLE fresh (a INTEGER)")
-        result = run_checked(*arguments)
+        result = general_path(*arguments, **options)
         run(session, *["ROLLBACK"] * ends)
         return result
 
-    monkeypatch.setattr(pipeline, "_run_checked", overtaken)
+    monkeypatch.setattr(execution, "_general_path", overtaken)
     assert rows(other, TOTAL) == [(6,)] if ends else error_of(other, TOTAL).sqlstate == "55P03"
 
 
@@ -218,13 +218,13 @@ def test_a_table_is_closed_before_it_is_altered(
 def test_a_query_that_nothing_has_overtaken_keeps_its_rows(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run_checked = pipeline._run_checked
+    general_path = execution._general_path
 
-    def beside(*arguments):
+    def beside(*arguments, **options):
         monkeypatch.undo()
         run(session, "BEGIN", "CREATE TABLE fresh (a INTEGER)")
-        return run_checked(*arguments)
+        return general_path(*arguments, **options)
 
     run(other, "CREATE TEMP VIEW mine AS FROM t", "ATTACH ':memory:' AS side")
-    monkeypatch.setattr(pipeline, "_run_checked", beside)
+    monkeypatch.setattr(execution, "_general_path", beside)
     assert rows(other, "SELECT sum(v) FROM mine") == [(6,)]

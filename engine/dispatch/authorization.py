@@ -1,0 +1,65 @@
+"""This stage checks a client's privileges. Requests of other nodes were checked there, and are answered at once."""
+
+from __future__ import annotations
+
+from ..executor import layout_changes
+from ..executor.context import Context, Handler
+from ..executor.dml import listed_rows
+from ..executor.privileges import permission
+from ..executor.queries import fragments
+from ..executor.translations import is_outdated
+from ..gateway.participants.markers import HANDOVER, REQUEST, is_coordinator
+from ..gateway.results.result import Result
+from ..parser import nesting
+from ..parser.statement import Statement
+from ..storage import duck
+from ..types import Parameters
+
+_OF_NODES = frozenset({REQUEST, HANDOVER})
+
+
+def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Pass a statement on if its client may run it."""
+    sql = statement.written
+    if is_outdated(context, statement):
+        raise layout_changes.OutdatedTranslationError
+    if sql in _OF_NODES and (answer := _answer_node(context, sql, parameters)) is not None:
+        return answer
+    if (
+        context.client.node
+        and not parameters
+        and (answer := fragments.run_fragment(context, sql)) is not None
+    ):
+        return answer
+    if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
+        # A long list of literals becomes a load, so that the check need not parse it.
+        result = listed_rows.run_listed(
+            context,
+            sql,
+            lambda text: _check(context, Statement(text)),
+            lambda text: proceed(context, Statement(text), None),
+        )
+        if result is not None:
+            return result
+    _check(context, statement)
+    return proceed(context, statement, parameters)
+
+
+def _check(context: Context, statement: Statement) -> None:
+    """Raise errors.Error if it would take too long, or the session's client may not."""
+    nesting.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
+    permission.admit(context, statement)
+
+
+def _answer_node(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Carry out a request of another node; None if the client is none."""
+    match parameters:
+        case [bytes() as request] if sql == REQUEST and is_coordinator(context.gateway, context.client):
+            from ..gateway.participants.requests import answer  # Late: few databases are groups.
+
+            return answer(context.gateway, context.connections, request)
+        case [bytes() as request] if sql == HANDOVER and context.client.node:
+            from ..cluster.distributed.handover import take_over
+
+            return take_over(context, request)
+    return None

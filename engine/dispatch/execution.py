@@ -1,0 +1,229 @@
+"""The last stages run a statement here: from the result cache, by a fast path, or by the handler of its kind."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from functools import partial
+
+from ..admin.system_tables.population import system_tables_in
+from ..admin.system_tables.protection import check_target
+from ..commands import settings, utility
+from ..commands.transactions import transact
+from ..errors import Error
+from ..executor import admission
+from ..executor.context import Context, Handler
+from ..executor.dml import changes, temporary
+from ..executor.privileges import permission
+from ..executor.queries import queries
+from ..executor.queries.own_rows import seeing_own
+from ..executor.settings import on_commit
+from ..gateway.own_settings import as_written, reading_own
+from ..gateway.results.result import Result
+from ..monitoring.recorder import recording
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..parser.writable_ctes import changes_within
+from ..types import Parameters
+from .handlers import HANDLERS
+from .routing import distribute
+
+_OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
+"""Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
+_MANY = 1 << 30
+_MAY_NAME = frozenset(
+    {
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER),
+        *(StatementKind.ATTACHMENT, StatementKind.FILES),
+    }
+)
+_OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
+_NEVER_FAST = frozenset({"SET", "CREATE", "DROP", "ALTER"})
+_OFTEN_FAST = frozenset({"SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "FROM"})
+"""These statements are not classified until their shape has been looked up."""
+
+
+def use_result_cache(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Answer a query from the result cache, or store its result there."""
+    cache = context.gateway.result_cache
+    if cache is None or not cache.size_bytes:
+        return proceed(context, statement, parameters)
+    from ..executor.queries.result_cache import run_cached  # Late: it is off in most programs.
+
+    return run_cached(context, cache, statement, parameters, partial(proceed, context, statement, parameters))
+
+
+def execute(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement on this node. Raises errors.Error."""
+    sql = statement.written
+    if statement.verb not in _OFTEN_FAST and statement.kind is StatementKind.TRANSACTION:
+        return _control_transaction(context, statement, parameters)
+    is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
+    if not is_hidden:
+        known = _fast_path(context, statement, parameters)
+        if known is not None:
+            return known
+    else:
+        _spill(context)
+        if (spelled := temporary.spelled_out(context, statement)) is not None:
+            statement, is_hidden = spelled, False
+    if statement.kind is StatementKind.EMPTY:
+        return Result((), "")
+    admission.admit(context, statement)
+    with permission.auditing(context, statement):
+        result = _general_path(context, statement, parameters, is_hidden=is_hidden)
+    if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_hidden:
+        from ..executor.dml.point.execution import accept_query  # Late: it needs sqlglot.
+
+        accept_query(context, sql)
+    return result
+
+
+def _control_transaction(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """BEGIN, COMMIT and the like, which name no table, file or setting."""
+    with recording(context.execution):
+        result = transact(context, statement, parameters)
+    if context.has_named:
+        _note_names(context)
+    return result
+
+
+def _note_names(context: Context) -> None:
+    """Something may have been made or dropped outside of the catalog, or that may have been undone."""
+    context.gateway.names_epoch = object()
+    context.has_named = context.connections.transactions.explicit is not None
+
+
+def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
+    """Run a statement of a shape that needs no planning; None for any other."""
+    sql = statement.written
+    if not context.gateway.placed.tables or statement.verb in _NEVER_FAST:
+        _spill(context)
+        return None
+    from ..executor.dml import small_writes  # Late: both need sqlglot.
+    from ..executor.dml.point import execution as point
+
+    transaction = context.connections.transactions.current
+    if transaction is None or not transaction.implicit:  # Else it is a part of another statement.
+        result = point.run_point(context, sql, parameters)
+        if result is None and context.gateway.catalog.sequences:
+            result = point.run_serial(context, statement, lambda keyed: execute(context, keyed, parameters))
+        if result is not None:
+            return result
+    admission.admit(context, statement)
+    if (result := small_writes.run_small(context, sql, parameters)) is None:
+        _spill(context)
+        result = queries.run_routed(context, sql, parameters)
+    if result is not None:
+        point.accept(context, sql)
+    return result
+
+
+def _spill(context: Context) -> None:
+    """Give DuckDB the write sets of the session's transaction, since the statement may need them."""
+    transactions = context.connections.transactions
+    if transactions.explicit is not None:
+        transactions.snapshots.catch_up()
+        transactions.write_sets.spill()
+
+
+def _general_path(
+    context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
+) -> Result:
+    """Run a statement of a shape that is not known to need one shard only."""
+    sql = statement.text
+    context.connections.transactions.check_usable()
+    if is_hidden or _may_read_rows(context, statement):
+        with suppress(Error):  # A read of the shard raises it again.
+            context.gateway.transactions.show()
+    check_target(statement)
+    context.gateway.show_archive_settings()
+    if statement.is_temporary or "setseed" in sql.lower():
+        context.has_own_state = True
+    answered = settings.shown(context, sql) or utility.called(context, sql)
+    if answered is not None:
+        return answered
+    call = _call_with_files if statement.names_files else _call_handler
+    if statement.is_temporary and statement.kind is StatementKind.CREATE_TABLE:
+        result = on_commit.create(
+            context, statement, lambda one: call(context, one, parameters, is_hidden=is_hidden)
+        )
+    else:
+        result = call(context, statement, parameters, is_hidden=is_hidden)
+    if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
+        temporary.note_temporaries(context)
+    if statement.kind in _MAY_NAME:
+        _note_names(context)
+    return result
+
+
+def _may_read_rows(context: Context, statement: Statement) -> bool:
+    """Whether it may need what memtables have, other than through a query's snapshot, which flushes them itself."""
+    sql = statement.text
+    if statement.kind is StatementKind.PREPARED:
+        return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
+    if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
+        from ..executor.dml.batch_targets import source_tables  # Late: it needs the planner.
+
+        return source_tables(context, statement) != set()
+    if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
+        return not statement.reads_nothing
+    if system_tables_in(sql):  # Monitoring must not cause flushes.
+        return context.names.may_occur_in(sql)
+    return changes.has_changes_within(context, statement)
+
+
+def _copies_from_views(context: Context, statement: Statement) -> bool:
+    """Return whether it is a COPY … TO that writes no table and can read overlaid memtables."""
+    if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
+        return False
+    return not any(word in statement.text.lower() for word in ("rowid", "returning")) and not changes_within(
+        statement.text
+    )
+
+
+def _call_with_files(
+    context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
+) -> Result:
+    from ..commands.files.input_files import reading_files
+
+    with reading_files(context, statement, parameters) as (readable, given):
+        return _call_handler(context, readable, given, is_hidden=is_hidden)
+
+
+def _call_handler(
+    context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
+) -> Result:
+    """Run a statement by its kind. is_hidden: it may name a temporary table that hides one of the database."""
+    if changes.has_changes_within(context, statement):
+        rest = partial(_call_handler, is_hidden=is_hidden)
+        return changes.change_within(context, statement, parameters, partial(distribute, rest, context))
+    reading = statement.in_words(reading_own(statement.text))
+
+    def run() -> Result:
+        hidden = temporary.run_hidden(context, reading, parameters) if is_hidden else None
+        if hidden is not None:
+            return hidden
+        with permission.owning(context, statement), recording(context.execution):
+            return HANDLERS[statement.kind](context, reading, parameters)
+
+    copies = statement.kind is StatementKind.COPY_TO or (
+        statement.kind is StatementKind.CREATE_TABLE and statement.is_temporary
+    )
+    snapshots = context.connections.snapshots
+    snapshot = snapshots.overlaid if _copies_from_views(context, statement) else snapshots.one_moment
+    with snapshot() if copies else nullcontext():
+        whole = partial(changes.with_native_changes, context, reading, run)
+        result = (
+            seeing_own(context, reading.text, whole)
+            if is_hidden or statement.kind in _OVER_VIEWS
+            else whole()
+        )
+        if copies:
+            result.keep(_MANY)  # Names of files at most; the snapshot ends here.
+    if reading is not statement:
+        result.columns = tuple(replace(column, name=as_written(column.name)) for column in result.columns)
+    return result

@@ -1,0 +1,78 @@
+"""These stages replace some statements with others, each at the point where its parts have to enter the pipeline.
+
+Such statements are rare and their modules are slow to load, so these are imported late.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+from ..executor import derived_tables
+from ..executor.context import Context, Handler
+from ..executor.queries import fragments
+from ..executor.settings import dependencies, paths
+from ..gateway.participants.markers import HAS_WAITERS
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.enums import parse_alter_type
+from ..parser.locking import may_lock_rows
+from ..parser.statement import Statement
+from ..types import Column, Parameters
+from .handlers import HANDLERS
+
+_REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
+
+
+def intercept(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Answer what must work in any state of the transaction, and split a statement that has a locking subquery."""
+    if context.partitions and statement.written.startswith("PARTITIONS CLOSE"):
+        return HANDLERS[StatementKind.PARTITIONS](context, statement, parameters)
+    if may_lock_rows(statement.written):
+        from ..commands.locking_subqueries import has_locking_subquery, run_locking_subquery
+
+        if has_locking_subquery(statement):
+            return run_locking_subquery(context, statement, parameters)
+    if context.client.node:
+        if statement.written == HAS_WAITERS:
+            waits = context.gateway.transactions.locks.has_waiters
+            return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
+        statement = fragments.recognized(context, statement)
+    return proceed(context, statement, parameters)
+
+
+def follow_dependents(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Check or update what depends on the object of a DDL statement: columns of an enum, views, the search path."""
+    if statement.verb not in ("CREATE", "ALTER", "DROP"):
+        return proceed(context, statement, parameters)
+    if statement.kind is StatementKind.ALTER and (altered := parse_alter_type(statement.text)) is not None:
+        from ..commands.enums.statement import alter_type
+
+        return alter_type(context, *altered)
+    run_it = partial(proceed, context, statement, parameters)
+    result = dependencies.guarded(context, statement, run_it) if dependencies.are_kept(context) else run_it()
+    if context.search_path is not None and statement.kind is StatementKind.DROP:
+        paths.leave_dropped(context, statement)
+    return result
+
+
+def rewrite(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Protect derived tables, read incremental views from their state, and replace a table online."""
+    catalog = context.gateway.catalog
+    if catalog.subscriptions or catalog.options:
+        derived_tables.check_statement(context, statement)
+        if any(one.is_incremental for one in catalog.options.values()):
+            from ..executor.incremental_views.query_rewrite import run_merged
+
+            if (
+                merged := run_merged(context, statement, lambda one: proceed(context, one, parameters))
+            ) is not None:
+                return merged
+    if statement.verb == "CREATE" and not parameters and _REPLACES_BY_ITSELF.match(statement.written):
+        from ..cluster.resharding.replacement import replace_online
+
+        if (result := replace_online(context, statement)) is not None:
+            return result
+    return proceed(context, statement, parameters)

@@ -1,0 +1,106 @@
+"""These stages decide where a statement runs: on this node, at the primary, or in replication groups.
+
+They import `cluster/` late, because an embedded database never needs it.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..errors import OperationalError, ProgrammingError
+from ..executor import layout_changes
+from ..executor.context import Context, Handler
+from ..executor.remote.read_consistency import catch_up
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..storage.rows import HANDED_IN
+from ..types import Parameters
+
+if TYPE_CHECKING:
+    from ..gateway.services.cluster import Cluster
+
+
+_GONE_TO_GROUPS = "a table of the statement is over groups by now"
+"""Other nodes recognize this message."""
+
+
+def route(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement here or at the primary. A query locks nothing, so its layout is checked afterwards."""
+    gateway = context.gateway
+    layout = gateway.catalog.resharding.layout if context.begun is None else context.begun[0]
+    try:
+        if gateway.cluster is None or _is_for_groups(context, statement):
+            result = proceed(context, statement, parameters)
+        else:
+            result = _route_in_cluster(proceed, context, gateway.cluster, statement, parameters)
+    except ProgrammingError:  # Its files may be gone.
+        if statement.kind is StatementKind.QUERY:
+            layout_changes.check(context)
+        raise
+    if gateway.catalog.resharding.layout != layout and statement.kind is StatementKind.QUERY:
+        try:
+            layout_changes.check(context)
+        except layout_changes.MovedError:
+            result.close()
+            raise
+    return result
+
+
+def distribute(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Give a statement on distributed tables to the coordinator, which may pass parts of it on."""
+    if context.gateway.groups is not None or context.gateway.catalog.grouped:
+        from ..cluster.distributed import coordinator
+
+        if (result := coordinator.run(context, statement, parameters, partial(proceed, context))) is not None:
+            return result
+    return proceed(context, statement, parameters)
+
+
+def check_is_local(context: Context, statement: Statement) -> None:
+    """Refuse what another node has sent before it heard that the table has gone to groups.
+
+    Its transaction would have two sessions in each of them, and neither would see what the other has written.
+    """
+    if statement.kind is not StatementKind.TRANSACTION and _is_for_groups(context, statement):
+        raise OperationalError(_GONE_TO_GROUPS, sqlstate="55000", hint="Retry the statement.", retryable=True)
+
+
+def _route_in_cluster(
+    proceed: Handler, context: Context, cluster: Cluster, statement: Statement, parameters: Parameters
+) -> Result:
+    from ..cluster.forwarding import forwarding
+
+    if not cluster.is_primary:
+        context.last_drawn = None  # It would be outdated if this node became the primary again.
+    try:
+        if context.gateway.catalog.grouped or context.group_sessions is not None:
+            from ..cluster.distributed.handover import hand_over_for
+
+            hand_over_for(context, cluster, statement)
+        return forwarding.run(context, cluster, statement, parameters, proceed)
+    except OperationalError as error:
+        if error.message != _GONE_TO_GROUPS or HANDED_IN in statement.written:
+            raise
+        context.at_primary.forget_definitions()
+        catch_up(context)
+        raise layout_changes.MovedError from None
+    except ProgrammingError as error:
+        is_alone = context.connections.transactions.explicit is None and HANDED_IN not in statement.written
+        if error.sqlstate != "42P01" or not is_alone:
+            raise
+        catch_up(context)
+        if not _is_for_groups(context, statement):
+            raise
+    # This node had not heard yet that the table is over groups.
+    return proceed(context, statement, parameters)
+
+
+def _is_for_groups(context: Context, statement: Statement) -> bool:
+    """Return whether this node coordinates the statement itself, on distributed tables."""
+    if not context.gateway.catalog.grouped and context.group_sessions is None:
+        return False
+    from ..cluster.distributed.routing import is_for_groups
+
+    return is_for_groups(context, statement)

@@ -1,0 +1,43 @@
+"""This stage makes the sequence values of a statement durable before its client sees them."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ..errors import Error
+from ..executor import last_value
+from ..executor.context import Context, Handler
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..types import Parameters
+
+_WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
+
+
+def reserve_sequences(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Reserve the values that a statement draws, and record the last one for `lastval()`."""
+    if context.gateway.catalog.standby is not None:
+        context.gateway.sequences.refuse_draws(statement.written)
+    last_value.before_statement(context, statement.written)
+    result = proceed(context, statement, parameters)
+    is_replica = context.gateway.cluster is not None and not context.gateway.cluster.is_primary
+    if not is_replica and context.gateway.sequences.may_draw(statement.written):
+        result.before_rows(partial(_reserve_drawn, context, statement))
+        return last_value.after_statement(context, statement.written, result)
+    return result
+
+
+def _reserve_drawn(context: Context, statement: Statement) -> None:
+    """Reserve the sequence values that a statement has drawn. Raises errors.Error."""
+    try:
+        context.gateway.sequences.settle()
+    except Error:
+        # A commit has reserved its values itself, and nothing else that a write has done survives a restart.
+        is_restarted = context.connections.instance is not context.gateway.instance_in_any_state
+        if statement.kind not in _WRITES or not (
+            is_restarted or context.gateway.transactions.supervisor.is_down
+        ):
+            raise

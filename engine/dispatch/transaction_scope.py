@@ -1,0 +1,88 @@
+"""This stage makes a statement a part of its session's transaction, which any error aborts."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from ..commands import admin_commands
+from ..errors import Error, IntegrityError, ProgrammingError
+from ..executor import layout_changes
+from ..executor.context import Context, Handler
+from ..executor.dml import temporary
+from ..gateway.results.result import Result
+from ..parser.isolation import Isolation
+from ..parser.statement import Statement
+from ..types import Parameters
+
+
+def join_transaction(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Take or check the transaction's snapshot, and abort the transaction if the statement or its result fails."""
+    own = context.connections.transactions
+    try:
+        temporary.keep_up(context)
+        _take_group_snapshot(context, statement)
+        if own.snapshots.is_held:
+            layout_changes.check_snapshot(context, statement)
+        result = proceed(context, statement, parameters)
+    except layout_changes.MovedError:
+        raise
+    except BaseException as error:
+        _abort(context, error)
+        if (clearer := _explain(context, statement, error)) is not None:
+            raise clearer from None
+        raise
+    transaction = own.explicit
+    if result.streaming and transaction is not None:
+        result.on_error = lambda error: _abort(context, error) if own.explicit is transaction else None
+    return result
+
+
+def _take_group_snapshot(context: Context, statement: Statement) -> None:
+    """Have a REPEATABLE READ transaction see the groups as of its first statement, whichever tables that names."""
+    transaction, gateway = context.connections.transactions.explicit, context.gateway
+    if transaction is None or not transaction.is_open:
+        return
+    is_held = context.group_sessions is not None and context.group_sessions.holds_snapshot
+    if not (is_held or transaction.isolation is Isolation.REPEATABLE_READ) or statement.reads_nothing:
+        return
+    if is_held:
+        from ..cluster.distributed.routing import release_snapshot_for  # Late: few databases have groups.
+
+        release_snapshot_for(context, statement)
+    elif gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
+        from ..cluster.distributed.transactions.transaction_control import before_statement
+
+        before_statement(context, transaction, statement)
+    else:
+        transaction.left_out = frozenset()
+
+
+def _abort(context: Context, error: BaseException) -> None:
+    """A statement has failed, and with it the transaction that is open."""
+    context.connections.transactions.fail(error)
+    if context.group_sessions is not None:
+        from ..cluster.distributed.transactions.transaction_control import after_failure
+
+        after_failure(context)
+
+
+def _explain(context: Context, statement: Statement, error: BaseException) -> Error | None:
+    """Add details to an error, or return a clearer one."""
+    if isinstance(error, IntegrityError) and error.violated is None:
+        from ..gateway.constraints import violations  # Late: most programs violate nothing.
+
+        with suppress(Error):
+            violations.tell(context.gateway, statement.written, error)
+    if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
+        from ..cluster.distributed.names.unavailable_shards import tell_missing
+
+        tell_missing(context, statement, error)
+    if isinstance(error, RecursionError):
+        return ProgrammingError(
+            "statement is too deeply nested",
+            sqlstate="54001",
+            hint="Put long lists into a table, or split the statement.",
+        )
+    return admin_commands.better(statement.written, error)
