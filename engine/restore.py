@@ -11,13 +11,13 @@ import re
 from datetime import datetime
 from pathlib import Path
 
+from . import interruption
 from .backup.clusters import ClusterArchive, Restoration
 from .backup.restoring import LATEST, Target, choose, just_before, position_of
 from .backup.standby.making import make_standby
 from .errors import DataError
 from .lazy import dataclass
 from .parser.timestamps import moment_us
-from .storage import interruption
 from .storage.archive.objects import Objects
 from .storage.archive.timeline import BaseBackup, timelines
 

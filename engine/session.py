@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from . import forking
+from . import forking, interruption
 from .access.masking import masked
 from .commands.settings import keep
 from .dispatch import pipeline
@@ -39,14 +39,14 @@ from .gateway.results.query_start import Always, WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.access_control import EMBEDDED
 from .gateway.services.sessions import Client
+from .interruption import Running
 from .monitoring.execution import Execution
 from .parser import nesting
 from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
 from .parser.statement import Statement
 from .planner.costs import Step, StepState
-from .storage import duck, interruption
-from .storage.interruption import Running
+from .storage import duck
 from .transactions.transaction import State
 from .types import Parameters, quote_string
 

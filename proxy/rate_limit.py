@@ -8,9 +8,9 @@ Leaves to others: the clock, and what counts as a failure (`log_ins.py`).
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
 from collections.abc import Callable
 
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 
@@ -38,7 +38,7 @@ class RateLimit:
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self._known: OrderedDict[_Key, _Failures] = OrderedDict()
+        self._known: BoundedCache[_Key, _Failures] = BoundedCache(_REMEMBERED)
         self._lock = threading.Lock()
 
     def check(self, user: str, address: str) -> None:
@@ -64,9 +64,6 @@ class RateLimit:
                 failures.count += 1
                 failures.last_at = self._now()
                 self._known[key] = failures
-                self._known.move_to_end(key)
-            while len(self._known) > _REMEMBERED:
-                self._known.popitem(last=False)
 
     def succeeded(self, user: str, address: str) -> None:
         """A log-in has worked: what failed before it were mistakes."""

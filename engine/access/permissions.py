@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from threading import Lock
+from ..cache import BoundedCache
 
 _REMEMBERED = 10_000
 _LONGEST_SHAPE = 20_000
@@ -13,8 +12,7 @@ class Permissions:
     """What was found to be permitted: shared by the sessions of a database. Safe for threads."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[tuple[str, str], int] = OrderedDict()
-        self._lock = Lock()
+        self._known: BoundedCache[tuple[str, str], int] = BoundedCache(_REMEMBERED)
 
     def knows(self, user: str, shape: str, version: int) -> bool:
         """Whether a user may run statements of a shape at this version of the catalog."""
@@ -24,7 +22,4 @@ class Permissions:
         """Remember that."""
         if len(shape) > _LONGEST_SHAPE:
             return
-        with self._lock:
-            self._known[user, shape] = version
-            if len(self._known) > _REMEMBERED:
-                self._known.popitem(last=False)
+        self._known[user, shape] = version

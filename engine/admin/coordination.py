@@ -13,6 +13,7 @@ from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..access.rights import Right
 from ..consensus.coordination import locks as leased
 from ..consensus.coordination.cluster_settings import setting_named
@@ -23,7 +24,6 @@ from ..gateway.results.result import Result
 from ..gateway.services.sessions import Client
 from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
-from ..storage import interruption
 from ..transactions.locks import Mode
 from ..types import Parameters, quote_string
 from .clustered import cluster_of

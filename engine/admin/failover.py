@@ -13,11 +13,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..consensus.coordination.groups import GroupRecords
 from ..consensus.coordination.moves import begun_move
 from ..errors import Error, OperationalError, ProgrammingError
 from ..parser.durations import milliseconds, shown
-from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:

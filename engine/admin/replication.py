@@ -10,12 +10,12 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..consensus.coordination.cluster_settings import SETTINGS
 from ..consensus.coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.group_queries import answer_of
 from ..gateway.services.groups import tables_in
-from ..storage import interruption
 from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
 from .replica_checks import Difference, ReplicaCheck, check_database, check_groups

@@ -14,11 +14,11 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..consensus.coordination.lease_keeper import KeptLease
 from ..consensus.coordination.store import Put, Transaction, absent
 from ..errors import Error, OperationalError
 from ..gateway.services.sessions import Client
-from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:

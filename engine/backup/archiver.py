@@ -18,22 +18,22 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any, cast
 
+from .. import interruption
 from ..catalog.archiving import ArchiveSettings
 from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError, OperationalError, invariant
 from ..forking import stays_here
 from ..gateway.connections.table_locks import DdlScope
 from ..gateway.gateway import Gateway
 from ..gateway.services.merged_logs import MergedLogs
+from ..interruption import CancellableLock
 from ..lazy import dataclass
 from ..replication.failures import not_primary
 from ..replication.shard_log import ClusterLog
-from ..storage import interruption
 from ..storage.archive.objects import Objects, pack
 from ..storage.archive.records import Encoder
 from ..storage.archive.retention import expire
 from ..storage.archive.spool import Spool, remove_spools
 from ..storage.archive.timeline import BaseBackup, Segment, Timeline, new_name
-from ..storage.interruption import CancellableLock
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
 from ..transactions.transactions import DDL_WAIT_S

@@ -22,10 +22,10 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
+from .. import interruption
 from ..catalog.store import decode
 from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
-from ..storage import interruption
 from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
 from ..transactions.store import ShardStore

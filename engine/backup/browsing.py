@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from .. import interruption
 from ..errors import LogDamagedError
-from ..storage import interruption
 from ..storage.archive.changes import Change, Changes
 from ..storage.archive.coverage import Coverage
 from ..storage.archive.timeline import Segment, Timeline

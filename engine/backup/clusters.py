@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from .. import interruption
 from ..catalog.store import CatalogStore
 from ..consensus.coordination.outline import (
     GROUPS_NAME,
@@ -24,7 +25,7 @@ from ..consensus.coordination.outline import (
 from ..errors import DataError, Error
 from ..gateway.services.groups import groups_used
 from ..lazy import dataclass
-from ..storage import duck, interruption
+from ..storage import duck
 from ..storage.archive.objects import Objects
 from ..storage.archive.timeline import BaseBackup, Timeline, shown
 from ..storage.directory import replace_file

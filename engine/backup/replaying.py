@@ -12,6 +12,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
+from .. import interruption
 from ..catalog.model import Catalog
 from ..catalog.store import MemoryCatalogStore, decode
 from ..commands.ddl.recovery import attach_shards
@@ -21,7 +22,7 @@ from ..gateway.instance import open_instance
 from ..gateway.shards.definitions import last_change
 from ..gateway.shards.names import use_shard
 from ..replication.following import follow
-from ..storage import duck, interruption, operations, settings
+from ..storage import duck, operations, settings
 from ..storage.archive.changes import CatalogChange, Change, Commit
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import DataDirectory

@@ -14,12 +14,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from .. import interruption
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..catalog.subscriptions import of_copy
 from ..errors import DataError, OperationalError
 from ..lazy import dataclass
-from ..storage import interruption
 from ..storage.archive.changes import Change, Changes, Commit
 from ..storage.archive.objects import Objects
 from ..storage.archive.timeline import BaseBackup, Segment, Timeline, shown, timelines

@@ -13,11 +13,12 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+from .. import interruption
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..lazy import dataclass
 from ..startup import open_gateway
-from ..storage import duck, interruption
+from ..storage import duck
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import file_error
 from .restoring import Restored, Target, restore

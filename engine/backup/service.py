@@ -11,9 +11,9 @@ from collections.abc import Callable
 from ..gateway.gateway import Gateway
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..gateway.services.sessions import Client
+from ..interruption import CancellableLock
 from ..parser.timestamps import datetime_of
 from ..storage.archive.timeline import BaseBackup, Timeline
-from ..storage.interruption import CancellableLock
 from .archiver import Archiver
 from .commit_list import last_commits
 from .lineage import own_timelines

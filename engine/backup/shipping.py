@@ -10,8 +10,8 @@ import threading
 import time
 from collections.abc import Callable
 
+from .. import interruption
 from ..errors import OperationalError
-from ..storage import interruption
 from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import Segment, Timeline
 from ..threads import start_thread

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from .. import interruption
 from ..admin.measurements.checksums import Moment
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
@@ -19,7 +20,6 @@ from ..gateway.names import REPLACEMENT
 from ..gateway.services.backups import Verification
 from ..parser.lexer import significant
 from ..parser.timestamps import datetime_of
-from ..storage import interruption
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.checksum import Checksums, TablePart
 from .archiver import Archiver

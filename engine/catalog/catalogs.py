@@ -22,8 +22,8 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from contextvars import ContextVar
 from dataclasses import replace
 
+from .. import interruption
 from ..errors import Error
-from ..storage import interruption
 from .model import Catalog
 from .standby import takes_no_changes
 from .store import CatalogStore, MemoryCatalogStore

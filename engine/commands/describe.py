@@ -10,14 +10,13 @@ from __future__ import annotations
 
 import json
 import re
-import threading
-from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from ..access import closed_files
 from ..admin.system_tables.population import fill_system_tables
+from ..cache import BoundedCache
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..executor.context import Context
 from ..executor.dml.keys.bindable_sql import bindable
@@ -81,33 +80,16 @@ class Described:
     columns: tuple[Column, ...] | None
 
 
-class Descriptions:
-    """What was told of statements, for all sessions of a database. Safe for threads.
-
-    size: how many are kept. Those of long texts are not: a client makes them in a loop, and their bytes would add up.
-    """
+class Descriptions(BoundedCache[Hashable, Described]):
+    """The sessions of a database share this cache."""
 
     def __init__(self, size: int = 4096) -> None:
-        self._size = size
-        self._known: OrderedDict[Hashable, Described] = OrderedDict()
-        self._lock = threading.Lock()
-
-    def get(self, key: Hashable) -> Described | None:
-        """What is known of this key."""
-        with self._lock:
-            found = self._known.get(key)
-            if found is not None:
-                self._known.move_to_end(key)
-            return found
+        super().__init__(size)
 
     def keep(self, key: Hashable, described: Described) -> None:
-        """Remember it, and forget what was not asked for the longest. What a session has prepared is its own."""
-        if len(described.sql) > _LONGEST_TEXT or described.kind is StatementKind.PREPARED:
-            return
-        with self._lock:
-            self._known[key] = described
-            if len(self._known) > self._size:
-                self._known.popitem(last=False)
+        """Store a description, unless its text is long or it depends on the session's prepared statements."""
+        if len(described.sql) <= _LONGEST_TEXT and described.kind is not StatementKind.PREPARED:
+            self[key] = described
 
 
 def parameter_count(sql: str) -> int:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 
+from .. import interruption
 from ..access.roles import RELATION
 from ..catalog.capture import Key
 from ..catalog.model import Table
@@ -28,7 +29,6 @@ from ..parser.clauses import parse_sort_change
 from ..parser.materialized import ViewStatement, parse_view_statement
 from ..parser.sort_keys import SortKey, sort_key_text
 from ..parser.statement import Statement
-from ..storage import interruption
 from ..types import Parameters, quote_identifier
 from .ddl.table_options import check_is_query
 

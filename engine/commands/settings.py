@@ -14,6 +14,7 @@ from ..executor.settings.duckdb_settings import apply_setting, parts_of
 from ..gateway import listing
 from ..gateway.own_settings import FAST_PATH, OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
 from ..gateway.results.result import Result
+from ..interruption import undisturbed
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
@@ -21,7 +22,6 @@ from ..parser.isolation import Isolation
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.statement import Statement
 from ..storage import duck
-from ..storage.interruption import undisturbed
 from ..types import Column, Parameters
 
 

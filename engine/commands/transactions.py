@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from .. import interruption
 from ..catalog.standby import takes_no_changes
 from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError
 from ..executor.context import Context
@@ -39,7 +40,6 @@ from ..parser.transaction import (
     SetTransaction,
     parse_transaction,
 )
-from ..storage import interruption
 from ..transactions.distributed.names import PREFIX
 from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..cache import BoundedCache
 from ..commands.transactions import try_begin
 from ..errors import Error
 from ..executor.used_tables import reach_of
@@ -61,7 +62,7 @@ class CachedPlans:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._plans: dict[str, CachedPlan] = {}
+        self._plans: BoundedCache[str, CachedPlan] = BoundedCache(_CAPACITY)
         self.get = self._plans.get
 
     def epoch(self) -> Epoch:
@@ -82,8 +83,6 @@ class CachedPlans:
         if len(sql) <= _LONGEST_TEXT and is_settled and self._is_current(before):
             with suppress(Error):
                 if (plan := self._plan(sql, shown, before, has_parameters=has_parameters)) is not None:
-                    if len(self._plans) >= _CAPACITY:
-                        self._plans.clear()
                     self._plans[sql] = plan
 
     def try_run(self, plan: CachedPlan, parameters: Parameters) -> Result | None:

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import time
 
+from .. import interruption
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage import interruption
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.rows import HANDED_IN
 

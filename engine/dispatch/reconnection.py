@@ -9,14 +9,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
+from .. import interruption
 from ..errors import Error, OperationalError
 from ..executor.context import Context
 from ..gateway.gateway import Gateway
+from ..interruption import Running
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage import interruption
 from ..storage.duck_errors import is_aftermath
-from ..storage.interruption import Running
 from ..transactions.supervisor import outcome_unknown
 from .open_results import OpenResults
 

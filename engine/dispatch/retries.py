@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from .. import interruption
 from ..errors import OperationalError
 from ..executor import admission, fencing, layout_changes
 from ..executor.context import Context, Handler
 from ..gateway.results.result import Result
 from ..parser.statement import Statement
-from ..storage import interruption
 from ..types import Parameters
 from . import out_of_memory
 from .routing import check_is_local

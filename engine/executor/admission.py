@@ -9,6 +9,8 @@ from __future__ import annotations
 import math
 from functools import partial
 
+from .. import interruption
+from ..cache import BoundedCache
 from ..catalog.model import Table
 from ..gateway.admission.policy import MAX_SHAPES, Scan
 from ..gateway.gateway import Gateway
@@ -23,7 +25,6 @@ from ..parser.isolation import Isolation
 from ..parser.reader import Reader
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
-from ..storage import interruption
 from ..storage.rows import HANDED_IN
 from .context import Context
 from .layout_changes import MovedError
@@ -51,19 +52,9 @@ _HEAD_CHARS = 2048
 _INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
 
 
-class _Spreads:
-    """This caches `_spread` by the version of the catalog and the hash of a statement's shape."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._known: dict[tuple[int, int], int] = {}
-
-    def get(self, context: Context, statement: Statement, shape: int) -> int:
-        key = context.gateway.catalog.version, shape
-        if (spread := self._known.get(key)) is None:
-            if len(self._known) >= MAX_SHAPES:
-                self._known.clear()
-            spread = self._known[key] = _spread(context, statement)
-        return spread
+def _spreads(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
+    """A database caches the results of `_spread` by catalog version and shape."""
+    return BoundedCache(MAX_SHAPES)
 
 
 def _is_internal(context: Context) -> bool:
@@ -92,7 +83,9 @@ def admit(context: Context, statement: Statement) -> None:
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
         return
     catalog, shape = gateway.catalog, hash((gateway.name, _shape(sql)))
-    spread = gateway.shared(_Spreads).get(context, statement, shape)
+    known, key = gateway.shared(_spreads), (catalog.version, shape)
+    if (spread := known.get(key)) is None:
+        spread = known[key] = _spread(context, statement)
     if not spread or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()

@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from ..cache import BoundedCache
 from ..gateway.binder import GatewayBinder
 from ..gateway.collations import Collations
 from ..gateway.connections import SessionConnections
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
 Handler = Callable[["Context", Statement, "Parameters"], "Result"]
 """A handler runs one statement of a session, and raises errors.Error."""
 
+_BOUND_PLANS = 128
 _statement = by_text(Statement)
 
 
@@ -134,7 +136,8 @@ class Context:
             self._has_more_functions,
             gateway.statistics.estimates,
         )
-        self.bound_plans: dict[str, Plan] = {}  # Those of which DuckDB was found to take the texts, by query.
+        self.bound_plans: BoundedCache[str, Plan] = BoundedCache(_BOUND_PLANS)
+        """By query, the plans whose SQL DuckDB has accepted."""
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
         self._has_own_state = False

@@ -12,12 +12,12 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
 from ..gateway.participants.markers import REQUEST
 from ..parser.classify import StatementKind
-from ..storage import interruption
 from ..storage.rows import HANDED_IN
 from .translations import is_outdated
 

@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import product
 
+from .. import interruption
 from ..catalog.model import Catalog
 from ..catalog.uncommitted import Key, closed_names, locked_names
 from ..errors import (
@@ -35,7 +36,6 @@ from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
-from ..storage import interruption
 from ..storage.rows import HANDED_IN
 from ..transactions.transaction import State, Transaction
 from ..transactions.transactions import is_table_lock

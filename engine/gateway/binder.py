@@ -8,12 +8,13 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from .. import interruption
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.parameters import parameters_in
 from ..planner.binder import Function
 from ..planner.estimates import Counted, Estimate, Estimates
-from ..storage import duck, interruption
+from ..storage import duck
 from ..types import Column, Parameters
 
 if TYPE_CHECKING:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence as Several
 from dataclasses import replace
 
+from ..cache import BoundedCache
 from ..catalog.model import Catalog, Sequence, Table
 from ..parser.names import folded
 from ..parser.sequences import at_gateway, sequence_names
@@ -22,13 +23,13 @@ class _Drawn:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: dict[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = {}
+        self._known: BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = BoundedCache(
+            _REMEMBERED_TABLES
+        )
 
     def of(self, table: Table) -> dict[str, tuple[str, ...]]:
         known = self._known.get(table.key)
         if known is None or known[0] is not table:
-            if len(self._known) >= _REMEMBERED_TABLES:
-                self._known.clear()
             known = self._known[table.key] = (table, self._read(table))
         return known[1]
 

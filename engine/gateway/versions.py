@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from ..storage.interruption import CancellableLock
+from ..interruption import CancellableLock
 
 
 class _Told(threading.local):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from ..cache import BoundedCache
 from ..lazy import dataclass, regex
 from ..parser.classify import classify
 from ..parser.fingerprint import lately
@@ -37,7 +38,7 @@ class Shapes:
     """Finds the shape of a text. One thread at a time."""
 
     def __init__(self) -> None:
-        self._known: dict[str, Shape] = {}
+        self._known: BoundedCache[str, Shape] = BoundedCache(MOST_TEXTS)
 
     def of(self, text: str) -> Shape:
         """The shape of a statement."""
@@ -49,8 +50,6 @@ class Shapes:
         key = text if found is None else found[0]
         known = self._known.get(key)
         if known is None:
-            if len(self._known) >= MOST_TEXTS:
-                self._known.clear()  # Those that still come are known again at once.
             known = self._known[key] = shape_of(text)
         return known
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from reprlib import Repr
 
 from ..access.masking import MASK, is_plain
+from ..cache import BoundedCache
 from ..errors import OperationalError
 from ..lazy import dataclass, logger
 from ..parser.fingerprint import lately
@@ -87,7 +88,7 @@ class SlowQueries:
         self.count = 0
         self.lost = 0
         """How many were not written to the file or the log."""
-        self._shapes: dict[str, None] = {}
+        self._shapes: BoundedCache[str, None] = BoundedCache(_MOST_SHAPES)
         """Of those that were slow lately, as `_shape_of` has them."""
         self._node_of = node_of
         self._file = None if directory is None else JsonLines(directory / FILE, MAX_BYTES, FILES)
@@ -106,8 +107,6 @@ class SlowQueries:
 
     def add(self, one: Execution) -> None:
         """A statement was slow."""
-        if len(self._shapes) >= _MOST_SHAPES:
-            self._shapes.clear()
         self._shapes[_shape_of(one.statement)] = None
         entry = self._entry(one)
         self.count += 1

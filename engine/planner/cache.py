@@ -8,16 +8,15 @@ shape leaves out only values of literals and parameters, and routing is worked o
 
 from __future__ import annotations
 
-import threading
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
+from ..cache import BoundedCache
 from ..catalog.model import Table, UniqueKey
 from ..parser.fingerprint import fingerprint, lately, literal_value
 from ..storage.row_writes import RowFilter
@@ -31,8 +30,6 @@ from .unique_keys import named_values
 CAPACITY = 1024
 LONGEST_TEXT = 65_536
 """Characters; longer statements are seldom sent twice, and their plans are large."""
-
-_T = TypeVar("_T")
 
 
 def plan_key(text: str, parameters: Parameters) -> str | None:
@@ -64,12 +61,10 @@ class PlanCache:
     """Routed shapes and whole plans, the least recently kept leaving first. Safe for threads."""
 
     def __init__(self, capacity: int = CAPACITY) -> None:
-        self._capacity = capacity
-        self._shapes: OrderedDict[str, RoutedShape] = OrderedDict()
-        self._plans: OrderedDict[str, Plan] = OrderedDict()
-        self._routers: OrderedDict[str, tuple[int, tuple[RefRouter, ...]]] = OrderedDict()
+        self._shapes: BoundedCache[str, RoutedShape] = BoundedCache(capacity)
+        self._plans: BoundedCache[str, Plan] = BoundedCache(capacity)
+        self._routers: BoundedCache[str, tuple[int, tuple[RefRouter, ...]]] = BoundedCache(capacity)
         self._has_unique_keys = False
-        self._lock = threading.Lock()
 
     def __len__(self) -> int:
         return len(self._shapes)
@@ -120,9 +115,9 @@ class PlanCache:
         placed = _with_slots(shape, found[1])
         if placed is None:
             return
-        with self._lock:
-            _put(self._shapes, found[0], placed, self._capacity)
-            self._has_unique_keys |= shape.unique is not None
+        self._shapes[found[0]] = placed
+        if shape.unique is not None:
+            self._has_unique_keys = True
 
     def plan(self, key: str, parameters: Parameters, catalog_version: int) -> Plan | None:
         """The plan that is kept under this key for values that need the same shards, if it is still good."""
@@ -138,27 +133,24 @@ class PlanCache:
         """Remember a plan under the key that `plan_key` gave."""
         if len(key) > LONGEST_TEXT:
             return
-        with self._lock:
-            if parameters is not None:
-                _put(self._routers, key, (planned.plan.catalog_version, planned.routers), self._capacity)
-                key = _with_shards(key, planned.routers, parameters)
-            _put(self._plans, key, planned.plan, self._capacity)
+        if parameters is not None:
+            self._routers[key] = (planned.plan.catalog_version, planned.routers)
+            key = _with_shards(key, planned.routers, parameters)
+        self._plans[key] = planned.plan
 
     def forget(self, question: str) -> None:
         """Drop the plans that were chosen by an estimate which has proved wrong."""
-        with self._lock:
-            for key, plan in list(self._plans.items()):
-                if any(
-                    one.question == question for whole in plan.estimates() for one in (whole, *whole.parts)
-                ):
-                    del self._plans[key]
+        self._plans.discard_if(
+            lambda plan: any(
+                one.question == question for whole in plan.estimates() for one in (whole, *whole.parts)
+            )
+        )
 
     def clear(self) -> None:
         """Forget everything."""
-        with self._lock:
-            self._shapes.clear()
-            self._plans.clear()
-            self._routers.clear()
+        self._shapes.clear()
+        self._plans.clear()
+        self._routers.clear()
 
 
 _remembered = lru_cache(CAPACITY)(fingerprint)
@@ -166,13 +158,6 @@ _remembered = lru_cache(CAPACITY)(fingerprint)
 
 def _with_shards(key: str, routers: Sequence[RefRouter], parameters: Parameters) -> str:
     return f"{key}\0{[router.shards(parameters) for router in routers]}"
-
-
-def _put(kept: OrderedDict[str, _T], key: str, value: _T, capacity: int) -> None:
-    kept[key] = value
-    kept.move_to_end(key)
-    while len(kept) > capacity:
-        kept.popitem(last=False)
 
 
 def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | None:

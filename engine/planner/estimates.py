@@ -10,9 +10,9 @@ Leaves to others: counting (`executor/queries/cardinality_feedback.py`).
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
 from enum import Enum, auto
 
+from ..cache import BoundedCache
 from ..lazy import dataclass
 from ..parser.fingerprint import fingerprint
 
@@ -69,8 +69,7 @@ class Estimates:
     """What one database has learned. What was not measured for longest is forgotten first. Safe for threads."""
 
     def __init__(self, capacity: int = CAPACITY) -> None:
-        self._capacity = capacity
-        self._lessons: OrderedDict[int, _Lesson] = OrderedDict()
+        self._lessons: BoundedCache[int, _Lesson] = BoundedCache(capacity)
         """By the hash of a text or shape: these may be long, and a mix-up spoils an estimate at worst."""
         self._lock = threading.Lock()
 
@@ -100,14 +99,8 @@ class Estimates:
         text = hash(estimate.question)
         with self._lock:
             misses = self._lessons.get(text, _Lesson(None)).misses + 1
-            for key, lesson in (
-                (_shape(estimate.question), _Lesson(factor)),
-                (text, _Lesson(factor, misses)),
-            ):
-                self._lessons[key] = lesson
-                self._lessons.move_to_end(key)
-            while len(self._lessons) > self._capacity:
-                self._lessons.popitem(last=False)
+            self._lessons[_shape(estimate.question)] = _Lesson(factor)
+            self._lessons[text] = _Lesson(factor, misses)
         return misses.bit_count() == 1
 
 

@@ -16,6 +16,7 @@ from dataclasses import field
 from decimal import Decimal
 from typing import Any
 
+from ..cache import BoundedCache
 from ..catalog.model import Table
 from ..commands.describe import parameter_count
 from ..errors import Error
@@ -85,7 +86,7 @@ class KnownTexts:
 
     def __init__(self) -> None:
         self._version: tuple[object, ...] = ()
-        self._found: dict[str, Written] = {}
+        self._found: BoundedCache[str, Written] = BoundedCache(_REMEMBERED_TEXTS)
 
     def written(
         self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
@@ -98,8 +99,8 @@ class KnownTexts:
             return written(session, sql, kind, rounds=rounds, guards_all=True)
         gateway = session.context.gateway
         version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
-        if self._version != version or len(self._found) >= _REMEMBERED_TEXTS:
-            self._version, self._found = version, {}
+        if self._version != version:
+            self._version, self._found = version, BoundedCache(_REMEMBERED_TEXTS)
         if sql in self._found:
             return self._found[sql]
         found = written(session, sql, kind, rounds=rounds)

@@ -8,11 +8,11 @@ Leaves to others: writing the entry, asking the nodes (`Cluster.checksums`).
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
 from ..admin.measurements.checksums import Moment
+from ..cache import BoundedCache
 from ..errors import Error, OperationalError
 from ..storage.checksum import Checksums
 
@@ -30,7 +30,7 @@ class ChecksumRuns:
         self._gateway = gateway
         self._worker = ThreadPoolExecutor(1, "duckraft-checksums")
         self._lock = threading.Lock()
-        self._results: OrderedDict[str, Future[tuple[int, Checksums]]] = OrderedDict()
+        self._results: BoundedCache[str, Future[tuple[int, Checksums]]] = BoundedCache(KEPT)
         self._moments: set[Moment] = set()
 
     def begin(self, run: str, position: int) -> None:
@@ -76,8 +76,6 @@ class ChecksumRuns:
         with self._lock:
             if run not in self._results:
                 self._results[run] = Future()
-                while len(self._results) > KEPT:
-                    self._results.popitem(last=False)
             return self._results[run]
 
     def _work(self, moment: Moment, position: int, result: Future[tuple[int, Checksums]]) -> None:

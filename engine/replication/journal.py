@@ -20,12 +20,12 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack
 
+from .. import interruption
 from ..consensus.raft.core import Ready
 from ..consensus.raft.driver import TICK_S, Driver, Status, Storage, Transport
 from ..consensus.raft.messages import Entry, EntryKind, Snapshot
 from ..consensus.raft.state import Reason, Refused, Settings
 from ..errors import Error, InternalError, OperationalError
-from ..storage import interruption
 from ..storage.log_clock import LogClock
 from .acknowledging import Acknowledging
 from .barriers import Barriers

@@ -14,7 +14,7 @@ from math import ceil
 import pyarrow as pa
 from duckdb._sources import ArrowScanSource
 
-from . import interruption
+from .. import interruption
 
 _MOST_BYTES = 64 << 20
 _SHARE = 32

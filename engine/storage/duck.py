@@ -24,10 +24,10 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 import _duckdb
 
-from .. import errors
+from .. import errors, interruption
 from ..forking import stays_here
 from ..types import Column, Parameters, quote_identifier
-from . import interruption, long_intervals, state_types, views
+from . import long_intervals, state_types, views
 from .duck_errors import class_named_in, is_invalidated, translate, translated
 from .error_monitor import OUT_OF_MEMORY
 

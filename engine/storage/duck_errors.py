@@ -10,9 +10,8 @@ import re
 
 import _duckdb
 
-from .. import errors
+from .. import errors, interruption
 from ..lazy import regex
-from . import interruption
 from .error_monitor import OUT_OF_MEMORY, error_monitor
 
 _BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (

@@ -26,12 +26,12 @@ from itertools import pairwise
 from typing import Any, TypeVar
 
 from ..errors import Error, OperationalError, QueryCanceledError
+from ..interruption import Running, watchdog
 from ..lazy import dataclass, logger
 from ..threads import start_thread
 from ..types import quote_string
 from . import duck
 from .error_monitor import OUT_OF_MEMORY, error_monitor
-from .interruption import Running, watchdog
 
 log = logger("duckraft.memory")
 

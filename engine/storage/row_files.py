@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from .. import interruption
 from ..errors import OperationalError
 from ..lazy import dataclass
-from . import interruption
 from .directory import file_error
 
 _NAME = re.compile(r"[0-9a-f]{32}")

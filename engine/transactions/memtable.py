@@ -15,8 +15,9 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..errors import Error, OperationalError, invariant
-from ..storage import duck, interruption, shard
+from ..storage import duck, shard
 from ..storage.memory_budget import MemoryBudget
 from ..storage.row_writes import Filters, Key
 from ..types import Parameters, Row

@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
 
+from .. import interruption
 from ..lazy import dataclass
-from ..storage import duck, interruption
+from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import StoredParts
 

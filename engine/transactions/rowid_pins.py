@@ -11,8 +11,8 @@ import threading
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 
+from .. import interruption
 from ..errors import invariant
-from ..storage import interruption
 from .transaction import Transaction
 
 _POLL_S = 0.02

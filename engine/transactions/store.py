@@ -11,15 +11,15 @@ Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from .. import crashpoints
+from .. import crashpoints, interruption
+from ..cache import BoundedCache
 from ..catalog.model import REFERENCE_SHARD, Catalog
 from ..errors import Error, InternalError, OperationalError
-from ..storage import duck, interruption, shard
+from ..storage import duck, shard
 from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
@@ -92,7 +92,7 @@ class ShardStore:
         """The sequence of the last commit that counts as visible: in DuckDB, in the memtable, or after a restart."""
         self.memory = memory
         self._staged = staged
-        self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
+        self._statements: BoundedCache[str, duck.Statement | None] = BoundedCache(KEPT_TEXTS)
         self._due_bytes = CHECKPOINT_BYTES
         self._due_sequence = CHECKPOINT_ENTRIES if log is None else log.last_sequence + CHECKPOINT_ENTRIES
         self._failed_checkpoints = 0
@@ -344,11 +344,9 @@ class ShardStore:
 
     def parsed(self, connection: duck.Connection, sql: str) -> duck.Statement | None:
         """What DuckDB's parser makes of a text that is likely to come again."""
-        if sql in self._statements:
-            return self._statements[sql]
+        if (known := self._statements.get(sql)) is not None:
+            return known
         statement = duck.parse(connection, sql)
         if len(sql) <= LONGEST_KEPT_TEXT:
             self._statements[sql] = statement
-            while len(self._statements) > KEPT_TEXTS:
-                self._statements.popitem(last=False)
         return statement

@@ -14,9 +14,9 @@ import time
 from collections.abc import Callable
 from contextvars import ContextVar
 
+from .. import interruption
 from ..errors import DirectoryInUseError, Error, OperationalError, QueryCanceledError, as_error
 from ..lazy import logger
-from ..storage import interruption
 from ..storage.duck_errors import mentions_memory
 from ..threads import start_thread
 

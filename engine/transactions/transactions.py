@@ -14,11 +14,12 @@ from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
+from .. import interruption
 from ..catalog.model import REFERENCE_SHARD, Catalog, Table
 from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
-from ..storage import duck, interruption
+from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
 from ..threads import meanwhile

@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Literal, cast
 
+from .. import interruption
 from ..errors import DeadlockError, Error, LockTimeoutError, NotSupportedError, QueryCanceledError
 from ..lazy import dataclass
-from ..storage import interruption
 from . import deadlock
 from .batch_locks import BatchLocks, batch_of, rows_of_batch, turn_of
 from .deadlock import Deadlock

@@ -13,14 +13,13 @@ import hmac
 import secrets
 import time
 from base64 import b64decode
-from collections import OrderedDict
 from ipaddress import ip_address
-from threading import Lock
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from duckraft.engine.access.login import is_loopback
 from duckraft.engine.access.rights import Right
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
@@ -67,8 +66,7 @@ class Visitors:
         self._log_ins = server.log_ins
         self._host = host.lower()
         self._key = secrets.token_bytes(32)
-        self._known: OrderedDict[bytes, tuple[float, Visitor]] = OrderedDict()
-        self._lock = Lock()
+        self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_REMEMBERED)
 
     def admit(self, request: Request) -> Visitor:
         """Who has sent a request for something that not everybody may see. Raises RefusedError. It may take a while."""
@@ -126,8 +124,7 @@ class Visitors:
     def _logged_in(self, given: str, address: str) -> Visitor:
         """Who has sent this header. What was right is remembered for a while: browsers send it again and again."""
         mark = hmac.digest(self._key, given.encode(), hashlib.sha256)
-        with self._lock:
-            until, known = self._known.get(mark, (0.0, None))
+        until, known = self._known.get(mark, (0.0, None))
         if known is not None and until > time.monotonic() and self._is_same(known):
             return Visitor(known.user, address, known.verifier)
         user, password = _user_and_password(given)
@@ -145,10 +142,7 @@ class Visitors:
         self._log_ins.succeeded(user, address)
         self._access.record(client, "log-in")
         visitor = Visitor(user, address, verifier)
-        with self._lock:
-            self._known[mark] = (time.monotonic() + _REMEMBERED_S, visitor)
-            while len(self._known) > _REMEMBERED:
-                self._known.popitem(last=False)
+        self._known[mark] = (time.monotonic() + _REMEMBERED_S, visitor)
         return visitor
 
 

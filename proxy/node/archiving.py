@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from duckraft.engine import interruption
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
 from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
@@ -23,7 +24,6 @@ from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage import interruption
 
 from .carried_time import CLOCK
 from .groups.archiving import Wish, archiver_of, tell_group, turn_off

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from duckraft.engine import interruption
 from duckraft.engine.admin.measurements.checksums import decode, encode
 from duckraft.engine.consensus.coordination.cluster_settings import checked
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
@@ -32,7 +33,6 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
-from duckraft.engine.storage import interruption
 from duckraft.engine.types import Row
 
 from .attendance import REMOVAL

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from duckraft.engine.storage import interruption
+from duckraft.engine import interruption
 from duckraft.engine.threads import start_thread
 
 _STEP_S = 0.02

@@ -9,12 +9,10 @@ is kept by the shape of the text, so statements that differ in values are looked
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Sequence
-from threading import Lock
 from typing import TYPE_CHECKING
-from weakref import WeakKeyDictionary
 
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
 from duckraft.engine.gateway.gateway import Gateway
@@ -31,42 +29,21 @@ if TYPE_CHECKING:
 _MOST_SHAPES = 2048
 
 
-class _Known:
-    """What was found at one version of the catalog, by the shapes of texts. Safe for threads."""
-
-    def __init__(self, version: int) -> None:
-        self.version = version
-        self.lock = Lock()
-        self._found: OrderedDict[str, tuple[Origin, ...]] = OrderedDict()
-
-    def get(self, shape: str) -> tuple[Origin, ...] | None:
-        """That of a shape."""
-        return self._found.get(shape)
-
-    def keep(self, shape: str, found: tuple[Origin, ...]) -> None:
-        """Remember it, and forget what was found first."""
-        with self.lock:
-            self._found[shape] = found
-            if len(self._found) > _MOST_SHAPES:
-                self._found.popitem(last=False)
-
-
-_known: WeakKeyDictionary[Gateway, _Known] = WeakKeyDictionary()
+def _origins(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, ...]]:
+    """A database caches the origins of result columns by catalog version and shape."""
+    return BoundedCache(_MOST_SHAPES)
 
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     """The origins of the columns that a text gives; none if they cannot be told. sql: as DuckDB understands it."""
     gateway = context.gateway
-    known = _known.get(gateway)
-    if known is None or known.version != gateway.catalog.version:
-        known = _known[gateway] = _Known(gateway.catalog.version)
-    fingerprint = lately(sql)
-    shape = sql if fingerprint is None else fingerprint[0]
-    found = None if context.temporaries else known.get(shape)
+    known = gateway.shared(_origins)
+    key = gateway.catalog.version, (lately(sql) or (sql,))[0]
+    found = None if context.temporaries else known.get(key)
     if found is None:
         found = _resolved(context, sql)
         if not context.temporaries:
-            known.keep(shape, found)
+            known[key] = found
     return found
 
 

@@ -12,6 +12,7 @@ import secrets
 import sys
 from typing import TYPE_CHECKING
 
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, NotSupportedError
 from duckraft.engine.storage import duck
 
@@ -40,7 +41,7 @@ class Sessions:
     def __init__(self, server: Server) -> None:
         self._server = server
         self._open: dict[str, Conversation] = {}
-        self._ended: dict[str, tuple[int, Error]] = {}
+        self._ended: BoundedCache[str, tuple[int, Error]] = BoundedCache(_REMEMBERED_ENDS)
         """The version of each, and why it has ended."""
 
     def find(self, connection_id: str) -> Conversation | None:
@@ -69,8 +70,6 @@ class Sessions:
 
     def _forget(self, connection_id: str, why: Error) -> None:
         self._ended[connection_id] = self._open.pop(connection_id).version, why
-        if len(self._ended) > _REMEMBERED_ENDS:
-            del self._ended[next(iter(self._ended))]
 
 
 def common_version(request: wire.ConnectionRequest) -> int:

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.interruption import Running, watchdog
+from duckraft.engine.interruption import Running, watchdog
 from duckraft.engine.threads import meanwhile, start_thread
 
 

@@ -14,8 +14,9 @@ import json
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...gateway.shards.names import table_on
-from ...storage import duck, interruption, settings
+from ...storage import duck, settings
 from ...storage.checksum import Checksum, Checksums, TablePart, checksum
 
 if TYPE_CHECKING:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
+from ...cache import BoundedCache
 from ...catalog.model import Catalog, Table
 from ...errors import Error
 from ...lazy import dataclass
@@ -73,15 +74,13 @@ class Uses:
     def __init__(self, catalog: Catalog) -> None:
         self.version = catalog.version
         self._catalog = replace(catalog, tables={table.key: table for table in catalog.listed_tables()})
-        self._shapes: dict[str, Sequence[_Mention]] = {}
+        self._shapes: BoundedCache[str, Sequence[_Mention]] = BoundedCache(_SHAPES_MOST)
 
     def of(self, sample: Sample) -> list[Use]:
         """Those of one statement."""
         shape, literals = fingerprint(sample.statement) or (sample.statement, None)
         mentions = self._shapes.get(shape)
         if mentions is None:
-            if len(self._shapes) >= _SHAPES_MOST:
-                self._shapes.clear()
             mentions = self._shapes[shape] = self._mentions(shape, literals)
         return [use for mention in mentions for use in _uses(mention, sample, literals)]
 

@@ -9,10 +9,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import ProgrammingError
 from ...gateway.services.group_queries import ask_groups
 from ...parser.sort_keys import SortKey, sort_key_text, sort_terms
-from ...storage import interruption
 from ...types import Row
 from .table import Shown, SystemTable
 

@@ -10,11 +10,11 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from ... import interruption
 from ...catalog.model import Catalog
 from ...catalog.standby import Place, Source
 from ...consensus.coordination.outline import OUTLINE_NAME, Outline
 from ...errors import OperationalError
-from ...storage import interruption
 from ...storage.archive.changes import CatalogChange, Changes
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import BaseBackup, Timeline

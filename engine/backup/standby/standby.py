@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from ... import crashpoints
+from ... import crashpoints, interruption
 from ...catalog.standby import Place, Source, no_standby
 from ...catalog.subscriptions import of_copy
 from ...commands.ddl.recovery import settle_definitions, settle_tables
@@ -29,7 +29,6 @@ from ...forking import stays_here
 from ...gateway.gateway import Gateway
 from ...gateway.services.standby import StandbyStatus
 from ...lazy import dataclass
-from ...storage import interruption
 from ...storage.archive.changes import Change, Changes
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import Timeline, timelines

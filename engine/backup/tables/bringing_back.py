@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from ... import interruption
 from ...access.roles import RELATION
 from ...catalog.model import KeyKind, Table
 from ...commands.ddl.constraint_names import some_names
@@ -34,7 +35,7 @@ from ...gateway.shards.definitions import constraints_of
 from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...parser.timestamps import datetime_of
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.archive.timeline import Timeline
 from ...types import Parameters, quote_identifier
 from ..clusters import ClusterArchive

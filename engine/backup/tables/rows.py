@@ -15,11 +15,12 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from ... import interruption
 from ...executor.dml.load import BATCH_ROWS
 from ...executor.dml.staged_load import arrow_moves
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...storage import duck, interruption, settings
+from ...storage import duck, settings
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier, quote_string
 from .former import FormerTable, Name, written

@@ -14,13 +14,13 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from ... import interruption
 from ...catalog.standby import takes_no_changes
 from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription
 from ...errors import Error, Notice, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.services.subscriptions import NewSubscription, SubscriptionStatus
 from ...parser.names import folded
-from ...storage import interruption
 from ...threads import close_at_exit
 from . import origins, records, schema, source
 from .connection import Connection, SourceError, address_of

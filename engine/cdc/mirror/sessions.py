@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Protocol
 
+from ... import interruption
 from ...gateway.services.sessions import Client
-from ...storage import interruption
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -14,13 +14,14 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
+from ... import interruption
 from ...backup.replaying import Replayed
 from ...catalog.model import Catalog, Table
 from ...catalog.uncommitted import Key
 from ...errors import OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...parser.subscribe import written
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.archive.changes import Changes
 from ...storage.archive.timeline import BaseBackup, Timeline
 from . import positions

@@ -14,13 +14,14 @@ import time
 from collections.abc import Sequence
 from enum import Enum, auto
 
+from ... import interruption
 from ...backup.replaying import TOGETHER, TOGETHER_BYTES, Replayed, catalog_in
 from ...catalog.model import REFERENCE_SHARD, Catalog, Table
 from ...catalog.uncommitted import Key, closed_tables
 from ...gateway.columns import stored
 from ...gateway.shards.definitions import last_committed
 from ...lazy import dataclass
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
 from ...storage.archive.timeline import BaseBackup
 from ...types import quote_identifier

@@ -14,13 +14,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import cast
 
+from ... import interruption
 from ...backup.outlines import group_location, outlines_from
 from ...backup.replaying import catalog_in
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
 from ...catalog.model import Catalog
 from ...errors import OperationalError
 from ...lazy import dataclass
-from ...storage import interruption
 from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import BaseBackup, Timeline, timelines

@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
+from ... import interruption
 from ...catalog.model import Table
 from ...gateway.gateway import Gateway
 from ...gateway.participants import reach
 from ...gateway.participants.row_changes import BEFORE_NEW_ROWS, RowChanges
 from ...gateway.shards.names import table_on, use_shard
 from ...parser.target import name_of_target
-from ...storage import duck, interruption, settings
+from ...storage import duck, settings
 from ...storage.archive.changes import Commit
 from ...storage.operations import MOST_JOINED, RUN_PREPARED, Operation, apply, expanded, joined
 from ...storage.rows import CHUNK_BYTES

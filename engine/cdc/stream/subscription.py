@@ -16,12 +16,13 @@ from dataclasses import replace
 from itertools import groupby
 from operator import itemgetter
 
+from ... import interruption
 from ...catalog.capture import is_streamed
 from ...catalog.model import Table
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.subscribe import GOES_ON, LEADING, RowKind, written
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.archive.changes import Change, Commit
 from ...storage.archive.timeline import Timeline, moment
 from ...storage.error_monitor import OUT_OF_MEMORY

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from ... import interruption
 from ...access.hashing import with_verifiers
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.uncommitted import changed_over_groups
@@ -55,7 +56,6 @@ from ...parser.transaction import (
     SetTransaction,
     parse_transaction,
 )
-from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters

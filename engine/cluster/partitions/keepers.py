@@ -16,6 +16,7 @@ from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error, QueryCanceledError
 from ...executor.remote.failover_wait import is_refusal
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
@@ -23,7 +24,6 @@ from ...executor.remote.primary_session import labelled
 from ...executor.remote.repeated_settings import settings, statement
 from ...lazy import dataclass
 from ...parser.partitions import Verb, statement_of
-from ...storage import interruption
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters
 from ..distributed.connections.fan_out import at_once

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...catalog.grouped import groups_for, planned_over
 from ...commands.ddl.user_types import written_out
 from ...errors import Error, Notice, ProgrammingError
@@ -25,7 +26,6 @@ from ...parser.classify import StatementKind
 from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...planner.shardwise import shardwise
-from ...storage import interruption
 from ...types import Column, Parameters
 from ..distributed.connections.metadata_group import takes_part
 from ..distributed.names.named_tables import named

@@ -11,6 +11,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...access.roles import RELATION
 from ...catalog.resharding import UNDECIDED
 from ...catalog.triggers import triggers_of
@@ -19,7 +20,6 @@ from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...parser.clauses import CreateTable, parse_create_table
 from ...parser.lexer import significant
 from ...parser.names import name_at
-from ...storage import interruption
 from ...types import quote_identifier
 from .tasks import HELD_UP
 

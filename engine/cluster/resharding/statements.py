@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...admin.command import rows_result
 from ...admin.commands.resharding import COLUMNS
 from ...admin.system_tables.tasks import shown_names
@@ -29,7 +30,6 @@ from ...errors import (
 )
 from ...executor.remote.read_consistency import catch_up
 from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
-from ...storage import interruption
 from . import clauses, layouts, legacy_tables, planning, preparation, requested_layouts, tasks
 from .runner import Runners
 from .site.requests import serve

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 
+from ... import interruption
 from ...executor.context import Context
 from ...gateway.connections.transport import arrived, leaving
 from ...gateway.home import HOME
 from ...gateway.outline import Outlined
 from ...gateway.results.query_start import exactly
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.rows import HANDED_IN
 from ...types import quote_identifier

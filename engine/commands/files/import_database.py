@@ -15,6 +15,7 @@ from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import PurePath
 
+from ... import interruption
 from ...errors import DataError, Error, Notice, NotSupportedError, OperationalError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.copy_from import format_of
@@ -34,7 +35,7 @@ from ...parser.split import StatementText, split_script
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...sharding.values import name_list
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.text_files import blank_lines
 from ...types import quote_identifier, quote_string
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from ...cache import BoundedCache
 from ...errors import Error
 from ...executor.context import Context
 from ...executor.prepared_statements import executed_by
@@ -66,9 +67,9 @@ class Resolver:
         self._context = context
         self._prepare = prepare
         self._known = Known(context)
-        self._texts: dict[tuple[str, bool], _Resolved] = {}
+        self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_REMEMBERED)
         self._has_names = False
-        self._aliases: dict[str, str] = {}
+        self._aliases: BoundedCache[str, str] = BoundedCache(_REMEMBERED)
         """What must follow a column of a SELECT for it to keep its name, by its text."""
 
     def resolved(self, sql: str, *, only_names: bool = False) -> Translation | None:
@@ -123,8 +124,6 @@ class Resolver:
         translation = before if translation is None else replace(translation, before=before)
         known = _Resolved(translation, self._has_names, circumstances)
         if len(sql) <= _LONG and before is None:
-            if len(self._texts) >= _REMEMBERED:
-                self._texts.clear()
             self._texts[sql, only_names] = known
         return known
 
@@ -219,8 +218,6 @@ class Resolver:
 
     def _alias(self, item: str) -> str:
         if item not in self._aliases:
-            if len(self._aliases) >= _REMEMBERED:
-                self._aliases.clear()
             with self._context.gateway.asking(about_rows=False) as connection:
                 name = _name_of_column(connection, item)
             self._aliases[item] = "" if name is None else f" AS {quote_identifier(name)}"

@@ -19,6 +19,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
+from ... import interruption
 from ...catalog.grouped import ByGroup
 from ...errors import DataError, NoShardError
 from ...gateway.connections import SessionConnections
@@ -28,7 +29,7 @@ from ...monitoring.recorder import CHANGE, Work, work
 from ...parser.parameters import parameters_in
 from ...sharding import HashStrategy, SpreadStrategy
 from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
 from ...threads import start_thread

@@ -8,12 +8,11 @@ Leaves to others: running the statement, whether the session has names or settin
 
 from __future__ import annotations
 
-import threading
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 
+from ...cache import BoundedCache
 from ...catalog.model import Table
 from ...gateway.columns import insertable_columns
 from ...gateway.connections.locked_rows import PinnedKey
@@ -103,9 +102,7 @@ class WriteShapes:
     def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
         self._gateway = gateway
         self._targets = gateway.shared(WriteTargets)
-        self._capacity = capacity
-        self._shapes: OrderedDict[str, tuple[int, WriteShape | None]] = OrderedDict()
-        self._lock = threading.Lock()
+        self._shapes: BoundedCache[str, tuple[int, WriteShape | None]] = BoundedCache(capacity)
 
     def __len__(self) -> int:
         return len(self._shapes)
@@ -142,11 +139,7 @@ class WriteShapes:
         if self._shapes.get(found[0], (0, None))[0] == version:
             return
         shape = self._shape(*found, parameters)
-        with self._lock:
-            self._shapes[found[0]] = (version, shape)
-            self._shapes.move_to_end(found[0])
-            while len(self._shapes) > self._capacity:
-                self._shapes.popitem(last=False)
+        self._shapes[found[0]] = (version, shape)
 
     def _shape(self, shape: str, literals: Sequence[str], parameters: Parameters) -> WriteShape | None:
         markers = markers_of(shape, literals)

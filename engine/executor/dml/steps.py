@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Protocol
 
+from ... import interruption
 from ...catalog.model import Table
 from ...errors import Error, NotSupportedError
 from ...gateway.connections.carrying import make_like
@@ -21,7 +22,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.stub_tables import defining_table
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.returning import WantsExact, as_arrow
 from ...types import Parameters, quote_identifier

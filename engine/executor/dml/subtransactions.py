@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from ... import interruption
 from ...errors import Error
-from ...storage import interruption
 from ...transactions.transaction import State
 from ..context import Context
 

@@ -7,6 +7,7 @@ of a change, only the target may be hidden.
 
 from __future__ import annotations
 
+from ... import interruption
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.model import Definition
 from ...errors import NotSupportedError
@@ -24,7 +25,7 @@ from ...parser.references import Sort, references
 from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
 from ...parser.target import name_of_target
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
 from ..context import Context

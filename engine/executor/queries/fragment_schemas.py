@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...cache import BoundedCache
 from ...gateway.connections.transport import arrived, can_be_carried, leaving, select_lists
 from ...gateway.shards.aggregate_states import has_states
 from ...lazy import dataclass
@@ -66,11 +67,11 @@ class KnownForms:
 
     def __init__(self) -> None:
         self._settings_version = -1
-        self._known: dict[int, tuple[Plan, Forms]] = {}
+        self._known: BoundedCache[int, tuple[Plan, Forms]] = BoundedCache(_PLANS)
         """By the identity of the plan, which is kept so that no other gets it."""
 
     def of(self, plan: Plan, settings_version: int) -> Forms:
         """Those that are known of a plan; who finds out more adds them."""
-        if settings_version != self._settings_version or len(self._known) > _PLANS:
-            self._settings_version, self._known = settings_version, {}
+        if settings_version != self._settings_version:
+            self._settings_version, self._known = settings_version, BoundedCache(_PLANS)
         return self._known.setdefault(id(plan), (plan, {}))[1]

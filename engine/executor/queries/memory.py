@@ -16,6 +16,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.connections.reach import reached
 from ...gateway.participants.markers import reads_moved_rows
@@ -168,7 +169,7 @@ class _Room:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._fitting: set[tuple[str | int, int, int]] = set()
+        self._fitting: BoundedCache[tuple[str | int, int, int], None] = BoundedCache(_SHAPES)
         """Queries that were found to keep little, with the limit and the magnitude of what they read."""
 
     def is_short(
@@ -199,9 +200,7 @@ class _Room:
             return False  # It is wrong, or names what only the session has.
         if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True
-        if len(self._fitting) >= _SHAPES:
-            self._fitting.clear()
-        self._fitting.add(key)
+        self._fitting[key] = None
         return False
 
 

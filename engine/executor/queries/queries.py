@@ -45,8 +45,6 @@ if TYPE_CHECKING:
     from ...planner.planner import Planned
     from .replica_scan import Spread
 
-_BOUND_PLANS = 128
-
 
 def run_query(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Plan a query and start it. Raises errors.Error."""
@@ -138,8 +136,6 @@ def _checked(
         return plan
     with context.binder.given(parameters) as binder:
         if binder.describe(attached_sql(plan)) is not None:
-            if len(context.bound_plans) >= _BOUND_PLANS:
-                context.bound_plans.clear()
             context.bound_plans[sql] = plan
             return plan
     from ...planner.gather import over_views

@@ -21,12 +21,13 @@ from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error, OperationalError, as_error
 from ...gateway.participants.markers import LAST_SCANS
 from ...gateway.shards.names import use_shard
 from ...gateway.shards.snapshot_start import look
 from ...lazy import dataclass
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.operations import Operation, decode
 from ...threads import start_thread
 from .channel import Channel

@@ -19,6 +19,7 @@ from decimal import Decimal
 from functools import partial
 from uuid import UUID
 
+from ...cache import BoundedCache
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, QueryCanceledError
 from ...gateway.gateway import Gateway
@@ -59,7 +60,7 @@ class _Known:
     """What was found out for all sessions of a database. reads: by version of the catalog and shape of the text."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        self.reads: dict[tuple[int, bool, str], Reads] = {}
+        self.reads: BoundedCache[tuple[int, bool, str], Reads] = BoundedCache(_SHAPES)
         self.settings: weakref.WeakKeyDictionary[Context, tuple[int, str]] = weakref.WeakKeyDictionary()
 
 
@@ -196,8 +197,6 @@ def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     if reads is None:
         with gateway.asking(about_rows=False) as connection:
             reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
-        if len(known) >= _SHAPES:
-            known.clear()
         if _definitions(gateway) == definitions:
             known[key] = reads
     return reads

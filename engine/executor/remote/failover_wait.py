@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
+from ... import interruption
 from ...errors import Error, OperationalError
-from ...storage import interruption
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster

@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar, cast
 
+from ... import interruption
 from ...errors import Error, InternalError, NotSupportedError, OperationalError, SerializationError
 from ...gateway.participants.markers import OVER_VIEWS, PLANNED, marked
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
-from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier

@@ -16,11 +16,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from ... import interruption
 from ...errors import Error, InterfaceError, OperationalError, SerializationError
 from ...gateway.results.query_start import Always
 from ...gateway.results.result import Result
 from ...parser.consistency import Consistency
-from ...storage import interruption
 from ...storage.returning import texts
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier

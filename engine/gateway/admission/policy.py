@@ -21,6 +21,7 @@ from collections.abc import Hashable
 from dataclasses import field
 from typing import NamedTuple
 
+from ...cache import BoundedCache
 from ...lazy import dataclass
 
 LANE_BOUNDS_S = (0.05, 0.5, 5.0)
@@ -106,7 +107,7 @@ class Policy:
         """This counts the waiting scans of each role that has any."""
         self._held: dict[str, deque[Scan]] = {}
         self._lanes = [_Lane() for _ in range(len(LANE_BOUNDS_S) + 2)]
-        self._estimates_s: dict[Hashable, float] = {}
+        self._estimates_s: BoundedCache[Hashable, float] = BoundedCache(MAX_SHAPES)
         self._reserved_until = -math.inf
         self._last_cheap: Scan | None = None
 
@@ -180,9 +181,7 @@ class Policy:
 
     def _learn(self, shape: Hashable, duration_s: float) -> None:
         # A geometric mean soon forgets an outlier, such as a first run that had to be planned.
-        self._estimates_s[shape] = math.sqrt(self._estimates_s.pop(shape, duration_s) * duration_s)
-        if len(self._estimates_s) > MAX_SHAPES:
-            del self._estimates_s[next(iter(self._estimates_s))]
+        self._estimates_s[shape] = math.sqrt(self._estimates_s.get(shape, duration_s) * duration_s)
 
     def _lane_of(self, scan: Scan) -> int:
         if (estimate_s := self._estimates_s.get(scan.shape)) is None:

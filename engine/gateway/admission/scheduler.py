@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ...errors import OperationalError
-from ...storage.interruption import Running, watchdog
+from ...interruption import Running, watchdog
 from .policy import Policy, Scan
 
 MAX_QUEUED, MAX_QUEUED_PER_ROLE = 1024, 512

@@ -11,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from ... import interruption
 from ...errors import Error
 from ...lazy import dataclass
-from ...storage import duck, interruption
+from ...storage import duck
 from ...types import quote_identifier
 from ..shards.definitions import defaults_and_generated
 

@@ -16,10 +16,10 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from dataclasses import field
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, InternalError
 from ...lazy import dataclass
-from ...storage import interruption
 from ...storage.operations import Operation
 from ...threads import start_thread
 from ...transactions.locks import Mode

@@ -12,9 +12,9 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
-from ...storage import interruption
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, joined
 from ...transactions import prepared as stored
 from ...transactions.distributed.names import PREFIX

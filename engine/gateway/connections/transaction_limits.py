@@ -14,8 +14,8 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ...errors import Error, QueryCanceledError
+from ...interruption import Running, watchdog
 from ...lazy import dataclass
-from ...storage.interruption import Running, watchdog
 from ...transactions.transaction import Transaction
 from .transactions import SessionTransactions
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...catalog.model import Table
 from ...errors import (
     DeadlockError,
@@ -24,7 +25,7 @@ from ...errors import (
 )
 from ...monitoring.recorder import note_phases
 from ...parser.isolation import Isolation
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.settings import Settings
 from ...transactions import key_map
 from ...transactions.expression_indexes import check_new_rows

@@ -22,8 +22,9 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.types as kinds
 
+from ... import interruption
 from ...errors import NotSupportedError
-from ...storage import duck, interruption
+from ...storage import duck
 from ...storage.converting import exported_schema
 from ...storage.directory import file_error
 from ...types import Column, Row

@@ -35,8 +35,8 @@ from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource, nests_too_deep
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...interruption import Running
     from ...monitoring.execution import Execution
-    from ...storage.interruption import Running
     from .answers import Copy
     from .arrow import ArrowRows
 

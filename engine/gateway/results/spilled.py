@@ -10,7 +10,7 @@ import pickle
 import tempfile
 from pathlib import Path
 
-from ...storage import interruption
+from ... import interruption
 from ...storage.directory import file_error
 from ...types import Row
 from .row_source import BATCH_ROWS, RowSource

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error, OperationalError
-from ...storage import interruption
 from ...threads import start_thread
 from ...types import Row
 from .sessions import Client

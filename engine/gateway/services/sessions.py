@@ -12,10 +12,10 @@ from dataclasses import field
 from typing import Protocol
 
 from ...errors import QueryCanceledError
+from ...interruption import Running
 from ...lazy import dataclass
 from ...parser.dialect import Dialect
 from ...planner.costs import Step
-from ...storage.interruption import Running
 from ...transactions.transaction import State, Transaction
 
 

@@ -8,6 +8,7 @@ Leaves to others: sending (`webhook.py`).
 
 from __future__ import annotations
 
+from ...cache import BoundedCache
 from .states import AlertEvent
 
 WAITING = 1000
@@ -20,17 +21,14 @@ class Outbox:
     """One thread at a time. Times are in seconds since 1970, as those of events."""
 
     def __init__(self) -> None:
-        self._waiting: dict[str, AlertEvent] = {}
+        self._waiting: BoundedCache[str, AlertEvent] = BoundedCache(WAITING)
         """By the keys of the alerts, the oldest first."""
         self._failures = 0
         self._next_at = 0.0
 
     def add(self, event: AlertEvent) -> None:
         """Something to send."""
-        self._waiting.pop(event.name.lower(), None)
         self._waiting[event.name.lower()] = event
-        if len(self._waiting) > WAITING:
-            del self._waiting[next(iter(self._waiting))]
 
     def give_up(self, now: float) -> int:
         """Forget what has waited for too long. Returns how many events."""

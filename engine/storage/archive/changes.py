@@ -13,9 +13,10 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
+from ... import interruption
 from ...errors import LogDamagedError
 from ...lazy import dataclass
-from .. import interruption, operations
+from .. import operations
 from ..directory import file_error
 from ..operations import Operation
 from .records import Kind, Record, decode

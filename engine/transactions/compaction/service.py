@@ -12,10 +12,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error, OperationalError, as_error
+from ...interruption import CancellableLock
 from ...lazy import dataclass, logger
-from ...storage import interruption
-from ...storage.interruption import CancellableLock
 from ...threads import close_at_exit, start_thread
 
 if TYPE_CHECKING:

@@ -11,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from ... import interruption
 from ...errors import IntegrityError, invariant
 from ...lazy import dataclass
-from ...storage import duck, interruption, shard
+from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...types import quote_identifier
 from ..store import ShardStore

@@ -16,6 +16,7 @@ from contextlib import closing, suppress
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine import interruption
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archiving import ArchiveSettings
@@ -23,7 +24,6 @@ from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, Pr
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.replication.failures import not_primary
-from duckraft.engine.storage import interruption
 
 from ..carried_time import CLOCK
 from ..links.links import Links

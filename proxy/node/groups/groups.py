@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from duckraft.engine import interruption
 from duckraft.engine.consensus.coordination.groups import (
     Group,
     GroupRecords,
@@ -26,7 +27,6 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.access_control import EMBEDDED
 from duckraft.engine.gateway.services.groups import GroupSession, GroupState
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage import interruption
 
 from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions

@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, OperationalError
 
 from ...server import Address
@@ -40,7 +41,7 @@ class Listener:
         self._greet = greet
         self._pending: dict[asyncio.Task[None], None] = {}
         """In the order in which they came."""
-        self._told: dict[tuple[str, str], float] = {}
+        self._told: BoundedCache[tuple[str, str], float] = BoundedCache(_TOLD_MAX)
         """Who was refused why, and when that was logged."""
         try:
             family, host = resolved(address.host)
@@ -90,7 +91,5 @@ class Listener:
         now = time.monotonic()
         if now - self._told.get((host, error.message), -_TOLD_AGAIN_S) < _TOLD_AGAIN_S:
             return
-        if len(self._told) >= _TOLD_MAX:
-            self._told.clear()
         self._told[host, error.message] = now
         log.warning("rejected a connection from %s: %s", host, error.message)

@@ -13,7 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.admission import scheduler
 from duckraft.engine.gateway.admission.policy import Quota, Scan
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage.interruption import Running
+from duckraft.engine.interruption import Running
 from duckraft.proxy.http.history import History
 from tests.configurations.groups import with_groups
 from tests.engine.executor.support import until

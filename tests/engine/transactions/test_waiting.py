@@ -17,7 +17,7 @@ from duckraft.engine.errors import (
     OperationalError,
     QueryCanceledError,
 )
-from duckraft.engine.storage.interruption import Running
+from duckraft.engine.interruption import Running
 from duckraft.engine.transactions import deadlock, waiting
 from duckraft.engine.transactions.locks import LockTable, Mode, Request, Resource
 from duckraft.engine.transactions.waiting import Locks, mode_text, resource_text

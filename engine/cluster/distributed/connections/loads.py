@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, primary_changed
-from ....storage import interruption
 from ....storage.rows import parts, without_views
 from .fan_out import at_once
 

@@ -14,10 +14,10 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, TypeVar
 
+from .... import interruption
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError
 from ....executor.remote.group_sessions import GroupSessions
 from ....parser.transaction import HOLD_MS_MAX
-from ....storage import interruption
 from ....transactions.distributed.steps import (
     Answered,
     Ask,

@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from .... import crashpoints
+from .... import crashpoints, interruption
 from ....catalog.model import GroupedChange, GroupedTable, Table
 from ....commands.ddl.added_unique import item_added
 from ....commands.ddl.alter import action_of, keeps_type
@@ -36,7 +36,6 @@ from ....parser.lexer import significant
 from ....parser.names import name_at, object_name
 from ....parser.sequences import in_groups
 from ....parser.statement import Statement
-from ....storage import interruption
 from ....types import quote_identifier
 from .catalog_sync import made_by, refresh
 from .macros import is_macro_change, update_macro

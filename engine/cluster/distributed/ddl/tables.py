@@ -19,6 +19,7 @@ from functools import partial
 from math import ceil
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
 from ....catalog.definition import Shape
 from ....catalog.grouped import placed
@@ -45,7 +46,6 @@ from ....parser.sequences import in_groups
 from ....parser.sort_keys import sort_clause
 from ....parser.statement import Statement
 from ....sharding import Strategy
-from ....storage import interruption
 from ....types import Parameters, quote_identifier
 from ..connections.step_requests import DECISIONS
 from .catalog_sync import made_by, refresh

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from ....cache import BoundedCache
 from ....catalog.model import Catalog, Table
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
@@ -39,11 +40,9 @@ _OF_THE_SESSION = (
 """Keywords, macros and date literals that DuckDB may replace by their value when it binds a query."""
 
 
-class _KnownTypes(dict[str, Sequence[str]]):
-    """The types of the columns of queries that read no relation."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        super().__init__()
+def _known_types(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
+    """A database caches the column types of queries that read no relation."""
+    return BoundedCache(_MOST_TYPES)
 
 
 class Binding:
@@ -108,12 +107,10 @@ class Binding:
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
         """As `Environment.types`."""
-        known = self._context.gateway.shared(_KnownTypes)
+        known = self._context.gateway.shared(_known_types)
         if (types := known.get(query)) is None:
             with self._asking() as connection:
                 types = [str(row[1]) for row in duck.rows(connection, f"DESCRIBE {query}")]
-            if len(known) >= _MOST_TYPES:
-                known.clear()
             if is_constant:
                 known[query] = types
         return types

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from itertools import chain
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....executor.dml.staged_load import arrow_moves
 from ....executor.queries.fragment_schemas import Form, form_of
 from ....executor.queries.scan_counts import FragmentRun, counted_run
@@ -26,7 +27,7 @@ from ....monitoring.recorder import work
 from ....parser.parameters import parameters_in
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
-from ....storage import duck, interruption
+from ....storage import duck
 from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ..connections.fan_out import at_once

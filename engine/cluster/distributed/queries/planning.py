@@ -13,6 +13,7 @@ import re
 from collections.abc import Hashable, Sequence
 from typing import TYPE_CHECKING
 
+from ....cache import BoundedCache
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....commands.ddl.user_types import written_out
@@ -84,11 +85,9 @@ class GroupPlan:
         return {self.group_of(place) for place in self.places()} - {""}
 
 
-class _BoundPlans(dict[Hashable, tuple[tuple[int, ...], Plan]]):
-    """The bound plans of one database, each with the size classes of its tables."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        super().__init__()
+def _bound_plans(_gateway: Gateway) -> BoundedCache[Hashable, tuple[tuple[int, ...], Plan]]:
+    """A database caches its bound plans, each with the size classes of its tables."""
+    return BoundedCache(CAPACITY)
 
 
 def plan_over(
@@ -127,7 +126,7 @@ def _plan(
     *,
     is_explained: bool,
 ) -> GroupPlan:
-    groups, known = groups_for(tables), context.gateway.shared(_BoundPlans)
+    groups, known = groups_for(tables), context.gateway.shared(_bound_plans)
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
     if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
@@ -145,8 +144,6 @@ def _plan(
             check_binds(context, sql, 0, parameters)
         return plan_gather(context, sessions, tables, sql, parameters, str(error))
     if key is not None and samples.is_complete and not plan.reads_more and binds_the_same(context, sql):
-        if len(known) >= CAPACITY:
-            known.clear()
         known[key] = Samples(context, sessions, groups, _tables_of(plan)).size_classes(), plan
     return _over(context, sessions, plan, groups)
 

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
 from ....errors import Error, OperationalError, ProgrammingError
 from ....executor.context import Context
@@ -31,7 +32,7 @@ from ....monitoring.recorder import recording
 from ....parser.pivots import with_values
 from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
-from ....storage import duck, interruption
+from ....storage import duck
 from ....storage.rows import HANDED_IN
 from ....types import Parameters
 from ..connections import replicas

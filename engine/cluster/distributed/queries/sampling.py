@@ -6,16 +6,15 @@ wait for the session's own transaction, has no answer; it never fails the query.
 
 from __future__ import annotations
 
-import threading
-from collections import OrderedDict
 from collections.abc import Hashable, Sequence
 from typing import TYPE_CHECKING
 
+from .... import interruption
+from ....cache import BoundedCache
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, is_loss
 from ....gateway.gateway import Gateway
 from ....gateway.shards.binding import view_name
-from ....storage import interruption
 from ....types import quote_identifier
 from ..connections.fan_out import at_once
 from .statistics import GroupStatistics
@@ -35,22 +34,9 @@ Counts = tuple[int, int]
 """The rows that a shard has looked at, and what it has counted among them."""
 
 
-class _Answers:
-    """Those of one database, the oldest leaving first. Safe for threads."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._lock = threading.Lock()
-        self._known: OrderedDict[Hashable, list[Counts] | None] = OrderedDict()
-
-    def get(self, key: Hashable) -> tuple[bool, list[Counts] | None]:
-        with self._lock:
-            return key in self._known, self._known.get(key)
-
-    def keep(self, key: Hashable, counts: list[Counts] | None) -> None:
-        with self._lock:
-            self._known[key] = counts
-            if len(self._known) > _CAPACITY:
-                self._known.popitem(last=False)
+def _answers(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
+    """A database caches what its groups have counted."""
+    return BoundedCache(_CAPACITY)
 
 
 class Samples:
@@ -110,13 +96,13 @@ class Samples:
         """An aggregate over a sample of each shard."""
         if max(map(self.rows, (table, *self._tables))) < _WORTH_SAMPLING_ROWS:
             return None
-        answers = self._context.gateway.shared(_Answers)
+        answers = self._context.gateway.shared(_answers)
         key = table.key, table.version, table.layout, self.rows(table).bit_length(), measure
-        is_known, counts = answers.get(key)
+        is_known, counts = key in answers, answers.get(key)
         if not is_known and self._may_ask:
             counts = self._ask(table, measure, most_rows)
             if self._may_ask:
-                answers.keep(key, counts)
+                answers[key] = counts
         self.is_complete &= is_known or self._may_ask
         return counts
 

@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from functools import partial
 
+from .... import interruption
 from ....commands.transactions import CHECKPOINTING
 from ....errors import Error, Notice, SerializationError
 from ....executor.context import Context
@@ -22,7 +23,6 @@ from ....executor.remote.stale_plans import OutdatedPlanError
 from ....gateway.own_settings import REVOCABLE_READS
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
-from ....storage import interruption
 from ....transactions.distributed.consistent_snapshot import cut
 from ....transactions.distributed.steps import HOME, Ask, Hold
 from ....transactions.transaction import Transaction

@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....commands.transactions import may_end, snapshot_under_locks
 from ....errors import Error, ProgrammingError
 from ....executor.remote.group_sessions import sessions_of
@@ -29,7 +30,6 @@ from ....parser.transaction import (
     Savepoint,
     parse_transaction,
 )
-from ....storage import interruption
 from ....transactions.distributed.names import PREFIX, others_of, public_name
 from ....transactions.distributed.steps import HOME
 from ....transactions.transaction import State

@@ -11,10 +11,10 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....errors import Notice, OperationalError, ProgrammingError
 from ....executor.dml.pinned_keys import MOST_KEYS
 from ....parser.isolation import Isolation
-from ....storage import interruption
 from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name
 from ....transactions.distributed.steps import HOME, Ask, Commit, Prepare
 from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle

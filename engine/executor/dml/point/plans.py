@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import field
 from functools import partial
 
+from ....cache import BoundedCache
 from ....errors import ProgrammingError
 from ....gateway.constraints.enforced_keys import KeptKeys
 from ....gateway.gateway import Gateway
@@ -34,7 +35,7 @@ class _Known:
     """For one version of the catalog. A string is the reason why there is no plan; None means not compiled yet."""
 
     version: int
-    plans: dict[str, PointPlan | str | None] = field(default_factory=dict)
+    plans: dict[str, PointPlan | str | None] = field(default_factory=lambda: BoundedCache(CAPACITY))
     tables: dict[tuple[str, str], PointTable | str] = field(default_factory=dict)
 
 
@@ -49,8 +50,6 @@ class PointPlans:
         """DuckDB has run a statement of this shape."""
         plans = self._current().plans
         if shape not in plans and len(shape) <= LONGEST_TEXT:
-            if len(plans) >= CAPACITY:
-                plans.clear()
             plans[shape] = _DRAWS_KEYS if draws_keys else None
 
     def draws_keys(self, shape: str) -> bool:

@@ -9,13 +9,12 @@ Promises: nothing runs. What was found is kept for all sessions, by the shape of
 from __future__ import annotations
 
 import re
-import threading
-from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import field
 from functools import cached_property
 from itertools import pairwise
 
+from ....cache import BoundedCache
 from ....catalog.model import Catalog, Table
 from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
@@ -141,18 +140,9 @@ class Shape:
         self.remember(self)
 
 
-class _Known:
-    """The shapes that the sessions of a database have used lately."""
-
-    def __init__(self, _: Gateway) -> None:
-        self.shapes: OrderedDict[Hashable, Shape] = OrderedDict()
-        self._lock = threading.Lock()
-
-    def remember(self, key: Hashable, shape: Shape) -> None:
-        with self._lock:
-            self.shapes[key] = shape
-            if len(self.shapes) > _SHAPES:
-                self.shapes.popitem(last=False)
+def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
+    """A database caches the operand types of statements by their shape."""
+    return BoundedCache(_SHAPES)
 
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
@@ -170,8 +160,8 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
         context.gateway.catalog.version,
         *types.items(),
     )
-    known = context.gateway.shared(_Known)
-    return known.shapes.get(key) or Shape(lambda shape: known.remember(key, shape))
+    known = context.gateway.shared(_shapes)
+    return known.get(key) or Shape(lambda shape: known.__setitem__(key, shape))
 
 
 def _names_own(context: Context, sql: str) -> bool:

@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from .... import interruption
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....parser.classify import StatementKind, classify
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
-from ....storage import interruption
 from ..column_names import named
 from .calls import UNKNOWN, UNTYPED, Call, Operand
 from .json_operators import unspelled

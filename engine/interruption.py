@@ -19,8 +19,8 @@ from contextvars import ContextVar, Token
 from enum import Enum
 from typing import Protocol
 
-from ..errors import OperationalError, QueryCanceledError
-from ..threads import start_thread
+from .errors import OperationalError, QueryCanceledError
+from .threads import start_thread
 
 _REPEAT_S = 0.01
 """DuckDB forgets an interrupt that comes before it has begun to run what it was given."""

@@ -9,9 +9,9 @@ from contextlib import contextmanager
 
 import pytest
 
+from duckraft.engine import interruption
 from duckraft.engine.errors import QueryCanceledError
-from duckraft.engine.storage import interruption
-from duckraft.engine.storage.interruption import CancellableLock, Running
+from duckraft.engine.interruption import CancellableLock, Running
 
 _SOON_S = 20
 """Longer than anything here takes on a slow machine; nothing waits for it unless it is broken."""
