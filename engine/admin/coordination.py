@@ -13,7 +13,6 @@ from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from .. import interruption
 from ..access.rights import Right
 from ..consensus.coordination import locks as leased
 from ..consensus.coordination.cluster_settings import setting_named
@@ -24,6 +23,7 @@ from ..gateway.results.result import Result
 from ..gateway.services.sessions import Client
 from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
+from ..retry import attempts
 from ..transactions.locks import Mode
 from ..types import Parameters, quote_string
 from .clustered import cluster_of
@@ -187,7 +187,7 @@ class ResourceLocks:
         """
         store, cluster = self._gateway.coordination, self._gateway.cluster
         owner = holder if cluster is None else f"{holder} on {cluster.node}"
-        while True:
+        for _ in attempts(None if ends_at is None else ends_at - time.monotonic(), _STEP_S):
             if ttl_s is None:
                 held = _holder(store, name)
                 if held is None or held.token == token:
@@ -196,12 +196,9 @@ class ResourceLocks:
                 taken = leased.take(store, name, owner, ttl_s, time.time(), self._client.identity)
                 if taken is not None:
                     return taken.token
-            if ends_at is not None and time.monotonic() >= ends_at:
-                raise LockTimeoutError(
-                    f"could not obtain lock on resource '{name}'", hint="SHOW LOCKS lists the holders."
-                )
-            interruption.check()
-            time.sleep(_STEP_S)
+        raise LockTimeoutError(
+            f"could not obtain lock on resource '{name}'", hint="SHOW LOCKS lists the holders."
+        )
 
 
 def _holder(store: Store, name: str) -> leased.LeasedLock | None:

@@ -9,7 +9,6 @@ drained (`duckraft.proxy.node.groups.upkeep`).
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -18,6 +17,7 @@ from ..consensus.coordination.groups import GroupRecords
 from ..consensus.coordination.moves import begun_move
 from ..errors import Error, OperationalError, ProgrammingError
 from ..parser.durations import milliseconds, shown
+from ..retry import attempts, until
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
@@ -77,16 +77,15 @@ class Failover:
     def _drain(self, node: str, timeout_s: float) -> None:
         ends_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
-        while led := self._to_hand_over(node):
-            if time.monotonic() > ends_s:
-                raise OperationalError(
-                    f'''cannot drain node "{node}": it is still the primary of group {", ".join(led)}''',
-                    sqlstate="57P03",
-                    hint="Retry when another node of the group has caught up. See SHOW GROUPS.",
-                    retryable=True,
-                )
-            interruption.check()
-            time.sleep(_LOOK_S)
+        for _ in attempts(ends_s - time.monotonic(), _LOOK_S):
+            if not (led := self._to_hand_over(node)):
+                return
+        raise OperationalError(
+            f'''cannot drain node "{node}": it is still the primary of group {", ".join(led)}''',
+            sqlstate="57P03",
+            hint="Retry when another node of the group has caught up. See SHOW GROUPS.",
+            retryable=True,
+        )
 
     def _to_hand_over(self, node: str) -> list[str]:
         """The groups whose primary a node is, while they have another one that is there and not drained."""
@@ -137,9 +136,9 @@ class Failover:
 
         if state() == "active" and all(self._can_be_taken(node)):
             self.drain(node, timeout_s=timeout_s)
-            _wait(lambda: state() != "active", timeout_s)  # This node may not have heard of it yet.
+            until(lambda: state() != "active", timeout_s)  # This node may not have heard of it yet.
         while state() == "draining" and any(self._can_be_taken(node)):
-            _wait(lambda: all(node not in one.nodes for one in records.read().groups), _GIVEN_S)
+            until(lambda: all(node not in one.nodes for one in records.read().groups), _GIVEN_S)
 
     def _can_be_taken(self, node: str) -> list[bool]:
         """For each group that a node keeps, whether the balancer is going to free the node of it."""
@@ -158,14 +157,6 @@ class Failover:
         is resumed. Raises ProgrammingError (22023) for another one, (42704) for no such node.
         """
         cluster_of(self._gateway).set_recovery(node, _strategy(strategy))
-
-
-def _wait(holds: Callable[[], bool], timeout_s: float) -> None:
-    """Until something holds, or for so long. Raises errors.Error."""
-    ends_s = time.monotonic() + timeout_s
-    while not holds() and time.monotonic() < ends_s:
-        interruption.check()
-        time.sleep(_LOOK_S)
 
 
 def _leave(groups: Groups, node: NodeState) -> None:

@@ -6,16 +6,15 @@ Leaves to others: replicating (`replication`), comparing replicas (`replica_chec
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from .. import interruption
 from ..consensus.coordination.cluster_settings import SETTINGS
 from ..consensus.coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.group_queries import answer_of
 from ..gateway.services.groups import tables_in
+from ..retry import attempts
 from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
 from .replica_checks import Difference, ReplicaCheck, check_database, check_groups
@@ -198,20 +197,16 @@ class Replication:
 
 def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float) -> GroupState:
     """How a group is once it has a primary, and these nodes are there. Raises OperationalError (57P03)."""
-    ends_at = time.monotonic() + timeout_s
-    while True:
+    for _ in attempts(timeout_s, _LOOK_S):
         state = next((one for one in groups.states() if one.name.lower() == name.lower()), None)
         missing = nodes if state is None else [node for node in nodes if node not in state.present]
         if state is not None and state.primary is not None and not missing:
             return state
-        if time.monotonic() > ends_at:
-            raise OperationalError(
-                f'group "{name}" exists but is still incomplete after {timeout_s:g} s: {", ".join(missing)}',
-                sqlstate="57P03",
-                hint="Check SHOW GROUPS for progress, and the logs of these nodes for the cause.",
-            )
-        interruption.check()
-        time.sleep(_LOOK_S)
+    raise OperationalError(
+        f'group "{name}" exists but is still incomplete after {timeout_s:g} s: {", ".join(missing)}',
+        sqlstate="57P03",
+        hint="Check SHOW GROUPS for progress, and the logs of these nodes for the cause.",
+    )
 
 
 def _not_in_group(node: str, group: str) -> ProgrammingError:

@@ -14,11 +14,11 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from .. import interruption
 from ..consensus.coordination.lease_keeper import KeptLease
 from ..consensus.coordination.store import Put, Transaction, absent
 from ..errors import Error, OperationalError
 from ..gateway.services.sessions import Client
+from ..retry import attempts
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
@@ -84,16 +84,17 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
             for node in group.nodes
         }
     for name, open_reader in readers.items():
-        while (error := _read(open_reader)) is not None:
-            interruption.check()
-            if time.monotonic() > ends_at:
-                raise OperationalError(
-                    f"cannot restart a node safely: {name} is down or has not caught up",
-                    sqlstate="55000",
-                    detail=f"{error.message}. Restarted so far: {', '.join(restarted) or 'none'}.",
-                    hint="Check SHOW NODES and SHOW GROUP_REPLICAS, then run the statement again.",
-                )
-            time.sleep(_LOOK_S)
+        for _ in attempts(ends_at - time.monotonic(), _LOOK_S):
+            if (failed := _read(open_reader)) is None:
+                break
+            error = failed
+        else:
+            raise OperationalError(
+                f"cannot restart a node safely: {name} is down or has not caught up",
+                sqlstate="55000",
+                detail=f"{error.message}. Restarted so far: {', '.join(restarted) or 'none'}.",
+                hint="Check SHOW NODES and SHOW GROUP_REPLICAS, then run the statement again.",
+            )
 
 
 def _read(open_reader: Callable[[], PrimarySession]) -> Error | None:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..gateway.services.subscriptions import SubscriptionStatus
+from ..retry import attempts
 from ..types import quote_identifier, quote_string
 from .hosts import Open, execute_alone
 
@@ -82,7 +83,7 @@ class Subscriptions:
         Raises OperationalError (55000) if the subscription is disabled or stops, and QueryCanceledError after the time.
         """
         began_s = time.monotonic()
-        while True:
+        for _ in attempts(timeout_s, _POLL_S):
             waited_s, status = time.monotonic() - began_s, self.status(name)
             if status.state in ("stopped", "disabled"):
                 reason = f": {status.error}" if status.error else ""
@@ -91,11 +92,7 @@ class Subscriptions:
                 )
             if status.state == "streaming" and status.lag_s is not None and status.lag_s < waited_s:
                 return status
-            if timeout_s is not None and waited_s >= timeout_s:
-                raise QueryCanceledError(
-                    f'subscription "{name}" has not caught up in time', detail=status.error
-                )
-            time.sleep(_POLL_S)
+        raise QueryCanceledError(f'subscription "{name}" has not caught up in time', detail=status.error)
 
     def _alter(self, name: str, action: str) -> None:
         execute_alone(self._open, f"ALTER SUBSCRIPTION {quote_identifier(name)} {action}")

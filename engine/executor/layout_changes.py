@@ -9,15 +9,14 @@ Leaves to others: the switch (`cluster/resharding/`), nodes that have not heard 
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
-from .. import interruption
 from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
 from ..gateway.participants.markers import REQUEST
 from ..parser.classify import StatementKind
+from ..retry import attempts
 from ..storage.rows import HANDED_IN
 from .translations import is_outdated
 
@@ -72,22 +71,19 @@ class OutdatedTranslationError(MovedError):
 
 def wait(context: Context, statement: Statement) -> int:
     """The number of a layout in which no table of a statement is closed. Raises OperationalError (55006)."""
-    ends_at = time.monotonic() + _WAIT_S
-    while True:
+    catalog, closed = None, []
+    for _ in attempts(_WAIT_S, _STEP_S):
+        if context.gateway.catalog is catalog:
+            continue
         catalog = context.gateway.catalog
         if not (closed := _used(context, statement, catalog, _closed(context, catalog))):
             return catalog.resharding.layout
-        if time.monotonic() > ends_at:
-            raise OperationalError(
-                f'table "{closed[0].name}" is switching to a new layout, and not all of its nodes have '
-                "switched yet",
-                sqlstate="55006",
-                hint="Retry when the nodes are reachable. SHOW TASKS shows what is blocking the switch.",
-                retryable=True,
-            )
-        while context.gateway.catalog is catalog and time.monotonic() <= ends_at:
-            interruption.check()
-            time.sleep(_STEP_S)
+    raise OperationalError(
+        f'table "{closed[0].name}" is switching to a new layout, and not all of its nodes have switched yet',
+        sqlstate="55006",
+        hint="Retry when the nodes are reachable. SHOW TASKS shows what is blocking the switch.",
+        retryable=True,
+    )
 
 
 def check(context: Context) -> None:

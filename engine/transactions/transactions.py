@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
@@ -19,6 +20,7 @@ from ..catalog.model import REFERENCE_SHARD, Catalog, Table
 from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
+from ..retry import until
 from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
@@ -253,19 +255,19 @@ class Transactions:
         has changed rows, or still sees rows that were changed since it began.
         """
         for store in list(self.stores.values()):
-            ends_at = time.monotonic() + CHECKPOINT_WAIT_S
-            while not self.checkpoint_shard(store, is_urgent=True) and store.log is not None:
-                if time.monotonic() > ends_at:
-                    raise OperationalError(
-                        f"cannot checkpoint {alias(store.number)}: open transactions have uncommitted writes "
-                        "or use an older snapshot",
-                        sqlstate="55006",
-                        hint="Retry when they have ended and open results have been read. SHOW TRANSACTIONS lists "
-                        "them. Committed data is safe in the WAL.",
-                        retryable=True,
-                    )
-                interruption.check()
-                time.sleep(_CHECKPOINT_AGAIN_S)
+            if store.log is None:
+                self.checkpoint_shard(store, is_urgent=True)
+            elif not until(
+                partial(self.checkpoint_shard, store, is_urgent=True), CHECKPOINT_WAIT_S, _CHECKPOINT_AGAIN_S
+            ):
+                raise OperationalError(
+                    f"cannot checkpoint {alias(store.number)}: open transactions have uncommitted writes "
+                    "or use an older snapshot",
+                    sqlstate="55006",
+                    hint="Retry when they have ended and open results have been read. SHOW TRANSACTIONS lists "
+                    "them. Committed data is safe in the WAL.",
+                    retryable=True,
+                )
 
     def checkpoint_shard(self, store: ShardStore, *, is_urgent: bool) -> bool:
         """As `ShardStore.checkpoint`, for one of a series: scans that it has held up would wait for the next one too.

@@ -14,16 +14,17 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine import interruption
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
 from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
-from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.retry import retried
 
 from .carried_time import CLOCK
 from .groups.archiving import Wish, archiver_of, tell_group, turn_off
@@ -160,16 +161,12 @@ class ClusterArchiving:
     def _tell_all(self, wish: Wish, is_done: Callable[[Status], bool]) -> None:
         """Raises errors.Error, which names the group."""
         for guest in self._groups.guests():
-            ends_at = time.monotonic() + _PATIENCE_S
-            while True:
-                try:
-                    status = self._tell(guest, wish)
-                    break
-                except Error as error:
-                    if not _may_pass(error) or time.monotonic() > ends_at:
-                        raise _lacks(guest, error.message, error.sqlstate) from None
-                interruption.check()
-                time.sleep(_AGAIN_S)
+            try:
+                status = retried(partial(self._tell, guest, wish), _may_pass, _PATIENCE_S, _AGAIN_S)
+            except QueryCanceledError:
+                raise
+            except Error as error:
+                raise _lacks(guest, error.message, error.sqlstate) from None
             if not is_done(status):
                 raise _lacks(guest, status.error or "timed out waiting for the archive storage", "58030")
 

@@ -33,6 +33,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
+from duckraft.engine.retry import attempts, until
 from duckraft.engine.types import Row
 
 from .attendance import REMOVAL
@@ -41,7 +42,6 @@ from .links.links import Links
 from .links.services import Peer
 from .overview import Overview
 from .reading import NodeReads
-from .repeating import until
 from .reports import primary_among
 from .telling import Telling
 
@@ -138,19 +138,17 @@ class NodeCluster:
     def open_session(self, client: Client, timeout_s: float) -> PrimarySession:
         """A session at the primary. Raises OperationalError (57P03) if there is none in time."""
         ends_at = time.monotonic() + timeout_s
-        while True:
+        for _ in attempts(timeout_s, min(_STEP_S, timeout_s)):
             number = self._primary()
             if number is not None and number != self._links.me.number:
                 return self._open_session(number, client, max(_STEP_S, ends_at - time.monotonic()))
             self._check_disks()
-            if time.monotonic() >= ends_at:
-                raise OperationalError(
-                    "there is no primary at the moment",
-                    sqlstate="57P03",
-                    hint="A majority of the nodes must be able to reach each other. Check SHOW NODES.",
-                    retryable=True,
-                )
-            time.sleep(min(_STEP_S, timeout_s))
+        raise OperationalError(
+            "there is no primary at the moment",
+            sqlstate="57P03",
+            hint="A majority of the nodes must be able to reach each other. Check SHOW NODES.",
+            retryable=True,
+        )
 
     def open_reader(self, node: str, client: Client, timeout_s: float) -> PrimarySession:
         """A session at another node, for what changes nothing. Raises errors.Error."""

@@ -6,7 +6,6 @@ cluster (`joining.py`).
 
 from __future__ import annotations
 
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
@@ -19,6 +18,7 @@ from duckraft.engine.consensus.coordination.watchable_keyspace import WatchableK
 from duckraft.engine.consensus.raft import membership as group
 from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.node import Node
+from duckraft.engine.retry import until
 
 from .high_water import HighWaterMarks
 from .links.links import Links
@@ -132,9 +132,7 @@ class OwnCoordination(Coordination):
         }
         if status.leads and others:
             self.node.transfer_leadership(max(others, key=lambda number: others[number]))
-            ends_at = time.monotonic() + _LEAVE_S
-            while self.node.status().leads and time.monotonic() < ends_at:
-                time.sleep(_LOOK_S)
+            until(lambda: not self.node.status().leads, _LEAVE_S, _LOOK_S)
 
     def close(self) -> None:
         self.store.close()

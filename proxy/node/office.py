@@ -23,6 +23,7 @@ from duckraft.engine.consensus.coordination.membership import MemberState
 from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.replication.replica import BEHIND_ENTRIES, Replica
+from duckraft.engine.retry import until
 from duckraft.engine.threads import start_thread
 from duckraft.engine.transactions.transaction import State, Transaction
 
@@ -30,7 +31,6 @@ from .cluster_state import ClusterState
 from .failure_detector import FailureDetector
 from .links.links import Links
 from .links.services import Peer
-from .repeating import until
 from .reports import UNWELL, Report, Reports
 
 _SERVICE = "catch-up"

@@ -21,6 +21,7 @@ from duckraft.engine.consensus.coordination.configuration import ClusterConfigur
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.replication.failures import BaseBackupNeededError
+from duckraft.engine.retry import until
 
 from ..address import Address
 from ..server import Server
@@ -43,7 +44,7 @@ from .links.links import Links
 from .member import ClusterMember, set_files_aside
 from .memory_share import MemoryShare
 from .options import NodeOptions
-from .repeating import Repeating, until
+from .repeating import Repeating
 from .sessions import NodeSessions
 
 _HAND_OVER_S = 6.0

@@ -1,16 +1,12 @@
-"""Doing something again and again: in a thread until that is closed, or until something holds."""
+"""This module repeats a task in a thread until that is closed."""
 
 from __future__ import annotations
 
 import logging
 import threading
-import time
 from collections.abc import Callable
 
-from duckraft.engine import interruption
 from duckraft.engine.threads import start_thread
-
-_STEP_S = 0.02
 
 log = logging.getLogger("duckraft.node")
 
@@ -48,14 +44,3 @@ class Repeating:
                     self._work()
             except Exception:  # What it does matters more than one time that it could not be done.
                 log.exception("%s failed and will be retried", self._what)
-
-
-def until(holds: Callable[[], object], timeout_s: float, step_s: float = _STEP_S) -> bool:
-    """Wait until something holds; whether it does in time. The running statement can be cancelled meanwhile."""
-    ends_at = time.monotonic() + timeout_s
-    while not holds():
-        interruption.check()
-        if time.monotonic() > ends_at:
-            return False
-        time.sleep(step_s)
-    return True

@@ -11,7 +11,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from enum import Enum
@@ -19,6 +18,7 @@ from pathlib import Path
 
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.retry import until
 
 _LOOK_S = 0.02
 _STATE, _STARTED = 0, 19
@@ -82,12 +82,7 @@ class Process:
 
     def wait(self, timeout_s: float) -> bool:
         """Wait for its end. False if the time was too short."""
-        deadline = time.monotonic() + timeout_s
-        while self.state is not ProcessState.STOPPED:
-            if time.monotonic() > deadline:
-                return False
-            time.sleep(_LOOK_S)
-        return True
+        return until(lambda: self.state is ProcessState.STOPPED, timeout_s, _LOOK_S)
 
 
 def start_process(command: list[str], output: Path, environment: Mapping[str, str] = os.environ) -> Process:

@@ -12,11 +12,11 @@ from contextlib import closing
 
 from duckraft.engine.consensus.coordination.groups import Group
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.retry import attempts, retried, until
 from duckraft.engine.types import Row
 from duckraft.proxy.node.directory import cluster_of
 from duckraft.proxy.node.groups.guest import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
-from duckraft.proxy.node.repeating import until
 from duckraft.proxy.node.secret import read_secret
 
 from .configuration import node_options
@@ -55,29 +55,23 @@ def _guest(nodes: Sequence[LocalNode]) -> Guest:
 
 def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
     """The rows of a statement, once there is a primary to run it."""
-    while True:
-        try:
-            return guest.execute(sql)
-        except OperationalError as error:
-            if not error.retryable or time.monotonic() > deadline:
-                raise
-        time.sleep(_LOOK_S)
+    return retried(
+        lambda: guest.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _LOOK_S
+    )
 
 
 def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
     deadline = time.monotonic() + timeout_s
     _ask(guest, f"SET CLUSTER replicas = {replicas}", deadline)
-    while True:
+    for _ in attempts(deadline - time.monotonic(), _LOOK_S):
         groups = _ask(guest, _GROUPS, deadline)
         kept = {node for _, members, *_ in groups for node in members}
         alone = [node for node in nodes if node.name not in kept]
         is_formed = len(alone) < replicas or len(nodes) <= replicas
         if is_formed and all(primary and members == present for _, members, primary, present in groups):
             return [f"{name} ({', '.join(members)})" for name, members, *_ in groups]
-        if time.monotonic() > deadline:
-            raise OperationalError(
-                f"replication groups are not ready after {timeout_s:g} s",
-                sqlstate="57P03",
-                hint="Check their progress with SHOW GROUPS, and see the node logs for the cause.",
-            )
-        time.sleep(_LOOK_S)
+    raise OperationalError(
+        f"replication groups are not ready after {timeout_s:g} s",
+        sqlstate="57P03",
+        hint="Check their progress with SHOW GROUPS, and see the node logs for the cause.",
+    )

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.retry import until
 from duckraft.engine.types import Column, Row
 
 from ..running import run_cancellable
@@ -71,9 +72,7 @@ class Guide:
         if stop.waits:
             before = self._count_waiting()
             self._waiting[stop.who] = threads.submit(self._answer, session, stop)
-            deadline = time.monotonic() + _UNTIL_S
-            while self._count_waiting() == before and time.monotonic() < deadline:
-                time.sleep(_LOOK_S)
+            until(lambda: self._count_waiting() != before, _UNTIL_S, _LOOK_S)
             self._page.outcome("waiting")
         else:
             run_cancellable(partial(self._run, session, stop), session.cancel)

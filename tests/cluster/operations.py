@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 
 from duckraft.engine import crashpoints
 from duckraft.engine.errors import Error
-from duckraft.proxy.node.repeating import until
+from duckraft.engine.retry import until
 
 from .processes import PATIENCE_S, Cluster, node
 

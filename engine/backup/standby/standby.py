@@ -29,6 +29,7 @@ from ...forking import stays_here
 from ...gateway.gateway import Gateway
 from ...gateway.services.standby import StandbyStatus
 from ...lazy import dataclass
+from ...retry import attempts
 from ...storage.archive.changes import Change, Changes
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import Timeline, timelines
@@ -127,10 +128,10 @@ class Standby:
         """Return when all is applied that the archive has now. Raises errors.Error."""
         self._asked_at = asked_at = time.monotonic()
         self._wake.set()
-        while (last := self._last).begun_at < asked_at:
-            interruption.check()
+        for _ in attempts(None, _STEP_S):
+            if (last := self._last).begun_at >= asked_at:
+                break
             self._check()
-            time.sleep(_STEP_S)
         if (trouble := last.error or self._astray) is not None:
             raise OperationalError(
                 "could not promote the standby because it may be missing changes from its source: "

@@ -119,20 +119,23 @@ def run(
         return attempt()  # The node that has sent it holds it, and knows better where to go.
     if HANDED_IN in statement.written:
         # They can be read only once: whoever they go to must be there before.
-        held(partial(_find_primary, context, cluster), ends_at, cluster)
+        held(partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster)
         return attempt()
     try:
         return attempt()
     except OperationalError as error:
         if not is_refusal(error):
             raise
-    return held(attempt, ends_at, cluster)
+    return held(attempt, ends_at - time.monotonic(), cluster)
 
 
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
     """Have the session's transaction be one at the primary, once there is one. Raises errors.Error."""
-    ends_at = time.monotonic() + context.at_primary.failover_timeout_s
-    held(partial(context.at_primary.begin, context, cluster, transaction), ends_at, cluster)
+    held(
+        partial(context.at_primary.begin, context, cluster, transaction),
+        context.at_primary.failover_timeout_s,
+        cluster,
+    )
 
 
 def _find_primary(context: Context, cluster: Cluster) -> None:
@@ -366,8 +369,11 @@ def _run_there(
 def _follow_definitions(context: Context, cluster: Cluster) -> None:
     """Have what looks at the definitions here, such as a client's driver, find them whatever it waits for."""
     with suppress(OperationalError):
-        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
-        held(partial(cluster.wait_readable, Consistency.STRONG, TURN_S), ends_at, cluster)
+        held(
+            partial(cluster.wait_readable, Consistency.STRONG, TURN_S),
+            context.at_primary.failover_timeout_s,
+            cluster,
+        )
 
 
 def _transact(

@@ -7,12 +7,12 @@ Leaves to others: what is tried (`cluster/forwarding/forwarding.py`), finding a 
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from ... import interruption
 from ...errors import Error, OperationalError
+from ...retry import retried
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
@@ -46,18 +46,10 @@ def refusal(message: str, detail: str | None = None) -> OperationalError:
     )
 
 
-def held(attempt: Callable[[], _T], ends_at: float, cluster: Cluster) -> _T:
+def held(attempt: Callable[[], _T], timeout_s: float, cluster: Cluster) -> _T:
     """What `attempt` returns once it is not refused any more.
 
     Raises errors.Error: its refusal if the time is up, or most nodes are gone.
-
-    ends_at: by `time.monotonic`.
     """
-    while True:
-        interruption.check()
-        try:
-            return attempt()
-        except OperationalError as error:
-            if not is_refusal(error) or time.monotonic() >= ends_at or not cluster.has_quorum:
-                raise
-        time.sleep(_PAUSE_S)
+    interruption.check()
+    return retried(attempt, lambda error: is_refusal(error) and cluster.has_quorum, timeout_s, _PAUSE_S)

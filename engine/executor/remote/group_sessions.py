@@ -467,6 +467,6 @@ def open_beside(context: Context, timeout_s: float) -> PrimarySession:
     client = labelled(context, Client(node=cluster.node))
     return held(
         lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
-        time.monotonic() + timeout_s,
+        timeout_s,
         cluster,
     )

@@ -8,7 +8,6 @@ committed (`Cluster`).
 
 from __future__ import annotations
 
-import time
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -81,12 +80,11 @@ def catch_up(context: Context) -> None:
     if cluster is not None:
         has_none_there = at_primary.transaction is None
         wait = context.reads.wait_for_definitions if has_none_there else at_primary.learn_definitions
-        held(partial(wait, cluster), time.monotonic() + at_primary.failover_timeout_s, cluster)
+        held(partial(wait, cluster), at_primary.failover_timeout_s, cluster)
 
 
 def wait_for_rows(context: Context) -> None:
     """Return when this node has the rows that the session must see now. Raises OperationalError (57P03)."""
     cluster = context.gateway.cluster
     if cluster is not None:
-        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
-        held(partial(context.reads.wait, cluster), ends_at, cluster)
+        held(partial(context.reads.wait, cluster), context.at_primary.failover_timeout_s, cluster)

@@ -10,7 +10,6 @@ Leaves to others: telling groups, and sending again (`group_sessions.py`), plann
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
@@ -112,5 +111,5 @@ def confirm(context: Context, group: str, version: int) -> None:
     cluster = context.gateway.cluster
     if cluster is not None:
         wait = partial(cluster.wait_readable, Consistency.STRONG, TURN_S, only_definitions=True)
-        held(wait, time.monotonic() + context.at_primary.failover_timeout_s, cluster)
+        held(wait, context.at_primary.failover_timeout_s, cluster)
     context.gateway.shared(ConfirmedVersions)[group] = version

@@ -19,10 +19,10 @@ from dataclasses import replace
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 
+from duckraft.engine.retry import until
 from duckraft.engine.threads import start_thread
 
 from ..options import NodeOptions
-from ..repeating import until
 from .fork_server import Forked, ForkServer
 
 _LEAVE_S = 10.0

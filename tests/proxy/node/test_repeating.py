@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from duckraft.proxy.node.repeating import Repeating, until
+from duckraft.engine.retry import until
+from duckraft.proxy.node.repeating import Repeating
 
 
 def test_it_goes_on_behind_errors_until_it_is_closed() -> None:

@@ -9,15 +9,14 @@ Leaves to others: the rules (`groups`), keeping what is prepared (`transactions/
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, TypeVar
 
-from .... import interruption
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError
 from ....executor.remote.group_sessions import GroupSessions
 from ....parser.transaction import HOLD_MS_MAX
+from ....retry import retried
 from ....transactions.distributed.steps import (
     Answered,
     Ask,
@@ -90,22 +89,22 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
 
 
 def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bool:
-    verb, ends_s = "COMMIT" if commits else "ROLLBACK", time.monotonic() + _BUSY_S
+    sql = f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED {quote_string(name)}"
     with _beside(sessions, group) as free:
-        while True:
-            try:
-                free.execute(group, f"{verb} PREPARED {quote_string(name)}").close()
-            except Error as error:
-                if error.sqlstate == "42704":  # Somebody else has ended it.
-                    return False
-                if error.sqlstate != "55006":
-                    raise
-                if time.monotonic() > ends_s:
-                    raise LockTimeoutError(error.message, hint=error.hint) from None
-                interruption.check()
-                time.sleep(_AGAIN_S)  # Somebody else is about to.
-            else:
-                return True
+        try:
+            retried(
+                lambda: free.execute(group, sql).close(),
+                lambda error: error.sqlstate == "55006",
+                _BUSY_S,
+                _AGAIN_S,
+            )
+        except Error as error:
+            if error.sqlstate == "42704":  # Another session has ended it.
+                return False
+            if error.sqlstate == "55006":  # Another session is still ending it.
+                raise LockTimeoutError(error.message, hint=error.hint) from None
+            raise
+        return True
 
 
 def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:

@@ -7,8 +7,8 @@ from collections import Counter
 import psycopg
 
 from duckraft.engine.admin.subscriptions import Subscriptions
+from duckraft.engine.retry import until
 from duckraft.engine.types import quote_string
-from duckraft.proxy.node.repeating import until
 
 SETTINGS = ("wal_level=logical", "max_replication_slots=20", "autovacuum=off")
 PATIENCE_S = 120

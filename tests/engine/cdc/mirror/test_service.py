@@ -14,8 +14,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.restore import restore
+from duckraft.engine.retry import until
 from duckraft.engine.types import quote_string
-from duckraft.proxy.node.repeating import until
 from tests.engine.legacy_tables import format_without_tables
 
 from .publisher import PATIENCE_S, Mirror

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from duckraft.engine.cdc.mirror import batch, worker
-from duckraft.proxy.node.repeating import until
+from duckraft.engine.retry import until
 from tests.engine.executor.incremental_views.model import assert_current, create
 
 from .publisher import PATIENCE_S
