@@ -34,7 +34,6 @@ from .executor.privileges import permission
 from .executor.queries import fragments, queries
 from .executor.remote.read_consistency import catch_up
 from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
-from .gateway.own_settings import OWN
 from .gateway.results.query_start import Always, WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.access_control import EMBEDDED
@@ -46,6 +45,7 @@ from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
 from .parser.statement import Statement
 from .planner.costs import Step, StepState
+from .settings import SESSION_SETTINGS
 from .storage import duck
 from .transactions.transaction import State
 from .types import Parameters, quote_string
@@ -287,7 +287,7 @@ class Session(DeprecatedLookups):
     def begin_with(self, settings: Mapping[str, str]) -> None:
         """Give settings the values to which RESET goes back. Raises errors.Error."""
         for name, value in settings.items():
-            if name in OWN:
+            if name in SESSION_SETTINGS:
                 keep(self.context, name, value)
                 self.context.initial_settings[name] = value
             else:

@@ -18,8 +18,8 @@ import pytest
 
 from duckraft.engine import errors
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.own_settings import OWN
 from duckraft.engine.parser.split import split_script
+from duckraft.engine.settings import SESSION_SETTINGS
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
@@ -161,7 +161,9 @@ def test_the_reference_of_errors_lists_the_sqlstates_that_are_given() -> None:
 
 def test_the_reference_lists_every_setting_with_its_default() -> None:
     pages = "".join(page.read_text() for page in PAGES.values())
-    assert [one.name for one in OWN.values() if f"| `{one.name}` | `{one.default}` |" not in pages] == []
+    assert [
+        one.name for one in SESSION_SETTINGS.values() if f"| `{one.name}` | `{one.default}` |" not in pages
+    ] == []
 
 
 def test_modules_and_functions_that_the_architecture_names_are_there() -> None:

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ..consensus.coordination.cluster_settings import SETTINGS
 from ..consensus.coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.group_queries import answer_of
 from ..gateway.services.groups import tables_in
 from ..retry import attempts
+from ..settings import CLUSTER_SETTINGS
 from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
 from .replica_checks import Difference, ReplicaCheck, check_database, check_groups
@@ -61,7 +61,9 @@ class Replication:
         if table is None:
             cluster.configure("replication_mode", mode)
             return
-        written = "DEFAULT" if mode.lower() == "default" else SETTINGS["replication_mode"].checked(mode)
+        written = (
+            "DEFAULT" if mode.lower() == "default" else CLUSTER_SETTINGS["replication_mode"].checked(mode)
+        )
         self._execute(f"ALTER TABLE {quoted_name(table)} SET REPLICATION {written}", None)
 
     def check(self, *, timeout_s: float = TIMEOUT_S) -> list[ReplicaCheck]:

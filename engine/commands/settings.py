@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 
 from ..admin.system_tables.population import fill_system_tables
 from ..errors import NotSupportedError, ProgrammingError
@@ -12,7 +11,7 @@ from ..executor.queries.queries import stream
 from ..executor.settings import emulated_settings, paths, profiling
 from ..executor.settings.duckdb_settings import apply_setting, parts_of
 from ..gateway import listing
-from ..gateway.own_settings import FAST_PATH, OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
+from ..gateway.own_settings import READABLE, VARIABLE
 from ..gateway.results.result import Result
 from ..interruption import undisturbed
 from ..parser.consistency import Consistency
@@ -20,7 +19,9 @@ from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
 from ..parser.isolation import Isolation
 from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
+from ..settings import SESSION_SETTINGS
 from ..storage import duck
 from ..types import Column, Parameters
 
@@ -115,31 +116,33 @@ def _own_name(lexemes: list[Lexeme]) -> str | None:
         rest = rest[1:]
     verb = lexemes[0].upper
     name = rest[0].identifier.lower() if rest and verb in ("SET", "RESET", "PRAGMA") else ""
-    if name.startswith("duckraft_") and name not in OWN:
+    if name.startswith("duckraft_") and name not in SESSION_SETTINGS:
         raise ProgrammingError(
             f'unrecognized configuration parameter "{name}"',
             sqlstate="42704",
-            hint=f"Valid settings are: {', '.join(OWN)}.",
+            hint=f"Valid settings are: {', '.join(SESSION_SETTINGS)}.",
         )
-    return name if name in OWN else None
+    return name if name in SESSION_SETTINGS else None
 
 
 def _set_own(context: Context, lexemes: list[Lexeme], name: str) -> Result:
     verb = lexemes[0].upper
     at = next(index for index, lexeme in enumerate(lexemes) if lexeme.identifier.lower() == name)
-    if not OWN[name].is_global and any(lexeme.upper in ("GLOBAL", "LOCAL") for lexeme in lexemes[1:at]):
+    if not SESSION_SETTINGS[name].is_global and any(
+        lexeme.upper in ("GLOBAL", "LOCAL") for lexeme in lexemes[1:at]
+    ):
         raise NotSupportedError(
             f'"{name}" can only be set for a session', hint=f"Use SET {name} = … in each session."
         )
-    default = context.initial_settings.get(name, OWN[name].default)
+    default = context.initial_settings.get(name, SESSION_SETTINGS[name].default)
     keep(context, name, default if verb == "RESET" else _value(lexemes[at + 1 :], name, default))
     return Result((), verb)
 
 
 def keep(context: Context, name: str, value: str) -> None:
     """Give a setting of our own a value that was checked."""
-    _EFFECTS[name](context, value)
-    if OWN[name].is_global:
+    _apply(context, name, value)
+    if SESSION_SETTINGS[name].is_global:
         context.gateway.keep_setting(name, value)
         return
     context.own_settings = {**context.own_settings, name: value}
@@ -157,78 +160,11 @@ def _value(lexemes: list[Lexeme], name: str, default: str) -> str:
     if given.upper == "DEFAULT":
         return default
     text = given.text[1:-1].replace("''", "'") if given.kind is Kind.STRING else given.identifier
-    return OWN[name].checked(text)
-
-
-def _set_binding(context: Context, value: str) -> None:
-    context.binding = value
-
-
-def _set_catalog_version(context: Context, value: str) -> None:
-    context.catalog_version = int(value) if value.isdigit() else None
-
-
-def _set_switches(context: Context, value: str) -> None:
-    first, _, last = value.partition("-")
-    context.switches = range(int(first), int(last) + 1) if last else None
+    return SESSION_SETTINGS[name].checked(text)
 
 
 def _seconds(name: str, value: str) -> float | None:
     return milliseconds(value, name) / 1000 or None
-
-
-def _set_statement_timeout(context: Context, value: str) -> None:
-    context.statement_timeout_s = _seconds("statement_timeout", value)
-
-
-def _set_lock_timeout(context: Context, value: str) -> None:
-    context.connections.transactions.lock_timeout_s = _seconds("lock_timeout", value)
-
-
-def _set_transaction_timeout(context: Context, value: str) -> None:
-    context.limits.transaction_timeout_s = _seconds("transaction_timeout", value)
-
-
-def _set_idle_timeout(context: Context, value: str) -> None:
-    context.limits.idle_timeout_s = _seconds("idle_in_transaction_session_timeout", value)
-
-
-def _set_isolation(context: Context, value: str) -> None:
-    context.default_isolation = Isolation(value)
-
-
-def _set_read_only(context: Context, value: str) -> None:
-    context.connections.transactions.default_read_only = value == "on"
-
-
-def _set_table_strategy(context: Context, value: str) -> None:
-    context.connections.prefers_reference = value == "reference"
-
-
-def _set_dialect(context: Context, value: str) -> None:
-    context.dialect = Dialect(value)
-    context.connections.refuses_repeated_keys = context.dialect is Dialect.POSTGRESQL
-
-
-def _set_consistency(context: Context, value: str) -> None:
-    context.reads.consistency = Consistency(value)
-
-
-def _set_max_staleness(context: Context, value: str) -> None:
-    context.reads.max_staleness_s = milliseconds(value, "max_staleness") / 1000
-
-
-def _set_failover_timeout(context: Context, value: str) -> None:
-    context.at_primary.failover_timeout_s = milliseconds(value, "failover_timeout") / 1000
-
-
-def _set_slow_query_threshold(context: Context, value: str) -> None:
-    slow_queries = context.gateway.monitor.slow_queries
-    slow_queries.threshold_s = math.inf if value == "off" else milliseconds(value, "") / 1000
-
-
-def _set_slow_query_values(context: Context, value: str) -> None:
-    context.gateway.monitor.slow_queries.masks_values = value == "masked"
 
 
 def _set_result_cache_size(context: Context, value: str) -> None:
@@ -241,25 +177,43 @@ def _set_result_cache_size(context: Context, value: str) -> None:
         gateway.result_cache.resize(size_bytes(value))
 
 
-_EFFECTS: dict[str, Callable[[Context, str], None]] = {
-    "duckraft_binding": _set_binding,
-    "duckraft_catalog_version": _set_catalog_version,
-    "duckraft_switches": _set_switches,
-    FAST_PATH: lambda _context, _value: None,
-    REVOCABLE_READS: lambda _context, _value: None,  # Reads look at the value itself.
-    "statement_timeout": _set_statement_timeout,
-    "lock_timeout": _set_lock_timeout,
-    "transaction_timeout": _set_transaction_timeout,
-    "idle_in_transaction_session_timeout": _set_idle_timeout,
-    "default_transaction_isolation": _set_isolation,
-    "default_transaction_read_only": _set_read_only,
-    "default_table_strategy": _set_table_strategy,
-    "dialect": _set_dialect,
-    "consistency": _set_consistency,
-    "max_staleness": _set_max_staleness,
-    "failover_timeout": _set_failover_timeout,
-    "slow_query_threshold": _set_slow_query_threshold,
-    "result_cache": lambda _context, _value: None,  # Queries look at the value itself.
-    "result_cache_size": _set_result_cache_size,
-    "slow_query_values": _set_slow_query_values,
-}
+def _apply(context: Context, name: str, value: str) -> None:
+    """Store a value where it takes effect. Settings without a case are read as text when they are needed."""
+    match name:
+        case "duckraft_binding":
+            context.binding = value
+        case "duckraft_catalog_version":
+            context.catalog_version = int(value) if value.isdigit() else None
+        case "duckraft_switches":
+            first, _, last = value.partition("-")
+            context.switches = range(int(first), int(last) + 1) if last else None
+        case "statement_timeout":
+            context.statement_timeout_s = _seconds(name, value)
+        case "lock_timeout":
+            context.connections.transactions.lock_timeout_s = _seconds(name, value)
+        case "transaction_timeout":
+            context.limits.transaction_timeout_s = _seconds(name, value)
+        case "idle_in_transaction_session_timeout":
+            context.limits.idle_timeout_s = _seconds(name, value)
+        case "default_transaction_isolation":
+            context.default_isolation = Isolation(value)
+        case "default_transaction_read_only":
+            context.connections.transactions.default_read_only = value == "on"
+        case "default_table_strategy":
+            context.connections.prefers_reference = value == "reference"
+        case "dialect":
+            context.dialect = Dialect(value)
+            context.connections.refuses_repeated_keys = context.dialect is Dialect.POSTGRESQL
+        case "consistency":
+            context.reads.consistency = Consistency(value)
+        case "max_staleness":
+            context.reads.max_staleness_s = milliseconds(value, name) / 1000
+        case "failover_timeout":
+            context.at_primary.failover_timeout_s = milliseconds(value, name) / 1000
+        case "slow_query_threshold":
+            slow_queries = context.gateway.monitor.slow_queries
+            slow_queries.threshold_s = math.inf if value == "off" else milliseconds(value, "") / 1000
+        case "result_cache_size":
+            _set_result_cache_size(context, value)
+        case "slow_query_values":
+            context.gateway.monitor.slow_queries.masks_values = value == "masked"

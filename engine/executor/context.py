@@ -15,13 +15,13 @@ from ..gateway.connections import SessionConnections
 from ..gateway.connections.parsed import ParsedTexts
 from ..gateway.connections.transaction_limits import TransactionLimits
 from ..gateway.gateway import Gateway
-from ..gateway.own_settings import REVOCABLE_READS
 from ..gateway.services.sessions import Client
 from ..monitoring.execution import Execution
 from ..parser.dialect import Dialect
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..parser.text_cache import by_text
+from ..settings import REVOCABLE_READS
 from ..transactions.locks import Resource
 from . import layout_changes
 from .catalog_names import CatalogNames

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from ..consensus.coordination.cluster_settings import Balancer
 from ..lazy import dataclass
+from ..settings import Balancer
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
-from ..consensus.coordination.cluster_settings import SETTINGS, ReplicationMode, replication
 from ..lazy import dataclass
+from ..settings import CLUSTER_SETTINGS, ReplicationMode, replication
 
 
 @dataclass(slots=True)
@@ -20,7 +20,7 @@ class Acknowledging:
     mode: the cluster's. is_there: whether a node, by its number, is heard from; for others nobody waits.
     """
 
-    mode: str = SETTINGS["replication_mode"].default
+    mode: str = CLUSTER_SETTINGS["replication_mode"].default
     is_there: Callable[[int], bool] = lambda _: True
 
     def is_asynchronous(self, modes: Collection[str]) -> bool:

@@ -19,12 +19,12 @@ from collections.abc import Iterable
 from functools import partial
 
 from .. import interruption
-from ..consensus.coordination.cluster_settings import FAILURE_TIMEOUT_LEAST_MS
 from ..consensus.coordination.lease_keeper import since_boot_s
 from ..consensus.raft.core import Raft
 from ..consensus.raft.driver import Driver, Status
 from ..consensus.raft.state import ReadState, Refused
 from ..errors import OperationalError
+from ..settings import FAILURE_TIMEOUT_LEAST_MS
 
 _ATTEMPT_S = 0.5
 """After how long without an answer a question is asked once more. An answer to the first time is as good."""

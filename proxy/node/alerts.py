@@ -11,11 +11,12 @@ from __future__ import annotations
 
 import logging
 
-from duckraft.engine.consensus.coordination.cluster_settings import UNNAMED, webhook_url, with_defaults
+from duckraft.engine.consensus.coordination.cluster_settings import webhook_url, with_defaults
 from duckraft.engine.gateway.services.cluster import Cluster
 from duckraft.engine.monitoring.alerts.snapshots import decode, encode
 from duckraft.engine.monitoring.alerts.watch import AlertWatch
 from duckraft.engine.monitoring.alerts.webhook import Origin
+from duckraft.engine.settings import UNNAMED
 
 from .duties import Duties
 from .links.links import Links

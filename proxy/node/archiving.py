@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.backup.companions import Companions
-from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.retry import retried
+from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .carried_time import CLOCK
 from .groups.archiving import Wish, archiver_of, tell_group, turn_off
@@ -219,7 +219,7 @@ class ClusterArchiving:
             GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
         ]
         return Outline(
-            {name: text for name, text in self._settings().items() if name in SETTINGS}, tuple(groups)
+            {name: text for name, text in self._settings().items() if name in CLUSTER_SETTINGS}, tuple(groups)
         )
 
 

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS, ClusterSettings, with_defaults
+from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings, with_defaults
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration, Configuration
 from duckraft.engine.consensus.coordination.membership import Member, Presence
 from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
+from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .coordination import Coordination
 from .events import Events
@@ -57,7 +58,7 @@ class ClusterState:
 
     def values(self) -> dict[str, str]:
         """All settings of the cluster with their values, but for how nodes come back."""
-        return with_defaults({name: text for name, text in self.texts.items() if name in SETTINGS})
+        return with_defaults({name: text for name, text in self.texts.items() if name in CLUSTER_SETTINGS})
 
     def _use(self, configuration: Configuration) -> None:
         if configuration.version < self._version:

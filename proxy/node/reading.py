@@ -18,12 +18,12 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from duckraft.engine.consensus.coordination.cluster_settings import Balancer
 from duckraft.engine.consensus.coordination.membership import MemberState
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.planner.balancing import Reader
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
+from duckraft.engine.settings import Balancer
 from duckraft.engine.storage.rows import packed, unpacked
 
 from .duties import Duties

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from duckraft.engine.catalog.archiving import ArchiveSettings
-from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS as OF_CLUSTERS
 from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
-from duckraft.engine.gateway.own_settings import OWN
+from duckraft.engine.settings import CLUSTER_SETTINGS, SESSION_SETTINGS
 from duckraft.shell.cluster.settings import GROUPS
 
 _HEAD = """\
@@ -55,8 +54,13 @@ memory_limit = "8GB"
 
 def page() -> str:
     """The whole page, in Markdown."""
-    own = [(one.is_global, (one.name, f"`{one.default}`", one.takes, one.meaning)) for one in OWN.values()]
-    cluster = ((one.name, f"`{one.default}`", one.takes, one.description) for one in OF_CLUSTERS.values())
+    own = [
+        (one.is_global, (one.name, f"`{one.default}`", one.values.takes, one.description))
+        for one in SESSION_SETTINGS.values()
+    ]
+    cluster = (
+        (one.name, f"`{one.default}`", one.values.takes, one.description) for one in CLUSTER_SETTINGS.values()
+    )
     archive = (
         (one.name, f"`{text}`" if (text := one.text(ArchiveSettings())) else "none", one.takes, one.meaning)
         for one in OF_ARCHIVE.values()

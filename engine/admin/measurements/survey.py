@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING
 
 from ...catalog import model
 from ...catalog.colocation import colocated
-from ...consensus.coordination.cluster_settings import replicas_of, size_bytes, with_defaults
+from ...consensus.coordination.cluster_settings import replicas_of, with_defaults
 from ...errors import Error
 from ...gateway.services.group_queries import ask_groups
 from ...gateway.shards.definitions import linked_tables, row_counts
 from ...lazy import dataclass
+from ...parser.setting_values import size_bytes
 from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
 from ...types import quote_identifier
 from .loads import loaded_shards

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...catalog.model import LOCAL_NODE
-from ...consensus.coordination.cluster_settings import SETTINGS
+from ...settings import CLUSTER_SETTINGS
 from ...storage import duck
 from ...types import Row
 from ...version import __version__
@@ -122,8 +122,8 @@ def _settings(gateway: Gateway) -> Sequence[Row]:
         return []
     values = gateway.cluster.configuration()
     return [
-        (one.name, one.shown(values[one.name]), one.default, one.takes, one.description)
-        for one in SETTINGS.values()
+        (one.name, one.shown(values[one.name]), one.default, one.values.takes, one.description)
+        for one in CLUSTER_SETTINGS.values()
     ]
 
 

@@ -10,13 +10,13 @@ from ...catalog import capture
 from ...catalog.catalogs import MAKER
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
-from ...gateway.own_settings import OWN
 from ...gateway.user_catalog import FUNCTIONS
 from ...parser.classify import StatementKind
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.names import name_at
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
+from ...settings import SESSION_SETTINGS
 from .population import SCHEMA
 
 _READING = frozenset(
@@ -51,7 +51,7 @@ def check_target(statement: Statement) -> None:
     for lexeme in lexemes:
         name = lexeme.identifier if lexeme.kind in (Kind.WORD, Kind.QUOTED) else ""
         is_role = statement.kind is StatementKind.ACCESS and name.lower() == BACKUP_ROLE.name
-        if (_SHARD.match(name) and name.lower() not in OWN and not is_role) or (
+        if (_SHARD.match(name) and name.lower() not in SESSION_SETTINGS and not is_role) or (
             statement.kind is StatementKind.ATTACHMENT and name.lower() == SCHEMA
         ):
             raise _refused(lexeme)

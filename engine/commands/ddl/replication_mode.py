@@ -8,9 +8,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.model import Table
-from ...consensus.coordination.cluster_settings import SETTINGS
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
+from ...settings import CLUSTER_SETTINGS
 
 
 def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
@@ -26,7 +26,7 @@ def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
             hint="Omit the clause.",
             position=position,
         )
-    return SETTINGS["replication_mode"].checked(mode)
+    return CLUSTER_SETTINGS["replication_mode"].checked(mode)
 
 
 def set_mode(gateway: Gateway, table: Table, mode: str, position: int) -> None:

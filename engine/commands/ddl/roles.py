@@ -33,11 +33,11 @@ from ...catalog.model import Catalog
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
-from ...gateway.own_settings import OWN
 from ...gateway.results.result import Result
 from ...gateway.table_format import check_upgraded
 from ...parser.lexer import significant
 from ...parser.statement import Statement
+from ...settings import SESSION_SETTINGS
 from ...storage import duck
 from ...types import Parameters
 from .definitions import changing_definitions
@@ -137,8 +137,8 @@ def _with_verifier(statement: AccessStatement) -> AccessStatement:
 
 def _checked(context: Context, name: str, value: str) -> str:
     """The value of a setting as a role keeps it. Raises ProgrammingError."""
-    if name in OWN and not OWN[name].is_global:
-        return OWN[name].checked(value)
+    if name in SESSION_SETTINGS and not SESSION_SETTINGS[name].is_global:
+        return SESSION_SETTINGS[name].checked(value)
     if name == "timezone":
         with context.connections.reader(None) as connection:
             zones = duck.rows(
@@ -155,7 +155,7 @@ def _checked(context: Context, name: str, value: str) -> str:
         return str(zones[0][0])
     if name == "client_encoding" and value.lower().replace("-", "") in ("utf8", "unicode"):
         return "UTF8"
-    known = [*(setting.name for setting in OWN.values() if not setting.is_global), "timezone"]
+    known = [*(setting.name for setting in SESSION_SETTINGS.values() if not setting.is_global), "timezone"]
     raise ProgrammingError(
         f'setting "{name}" cannot be set for a role',
         sqlstate="42704",

@@ -20,7 +20,6 @@ from ...access.rights import Right
 from ...access.roles import NO_USER
 from ...catalog.catalogs import MAKER
 from ...errors import Error
-from ...gateway.own_settings import OWN
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
 from ...parser.classify import StatementKind
@@ -29,6 +28,7 @@ from ...parser.lexer import Kind, Lexeme, scan, significant
 from ...parser.literal_rows import without_rows
 from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
+from ...settings import SESSION_SETTINGS
 from ..settings.duckdb_settings import parts_of
 from .uses import unreadable
 
@@ -199,9 +199,11 @@ def _reaches_other_sessions(lexemes: list[Lexeme]) -> bool:
     """Whether a SET, PRAGMA and the like is of more than the session."""
     verb, scope, name, _ = parts_of(lexemes)
     is_global = [lexeme.upper for lexeme in lexemes[1:2]] == ["GLOBAL"] or (
-        name in OWN and OWN[name].is_global
+        name in SESSION_SETTINGS and SESSION_SETTINGS[name].is_global
     )
-    is_own = scope == "VARIABLE" or name in OWN or name in LOCAL_SETTINGS or name in HARMLESS_TABLES
+    is_own = (
+        scope == "VARIABLE" or name in SESSION_SETTINGS or name in LOCAL_SETTINGS or name in HARMLESS_TABLES
+    )
     return verb in ("INSTALL", "LOAD") or (verb != "USE" and (is_global or not is_own))
 
 

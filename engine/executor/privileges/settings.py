@@ -5,10 +5,10 @@ from __future__ import annotations
 from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
 from ...access.rights import Right
 from ...access.roles import RELATION
-from ...gateway.own_settings import OWN
 from ...parser.lexer import Lexeme, significant
 from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
 from ...parser.statement import Statement
+from ...settings import SESSION_SETTINGS
 from ..settings.duckdb_settings import parts_of
 from .checker import Checker
 from .refusals import denied
@@ -42,9 +42,9 @@ def _check_setting(checker: Checker, name: str, *, is_variable: bool, is_global:
         if name.startswith("duckraft"):
             raise denied(f'variable "{name}" is internal to duckraft')
         return
-    if name in OWN and not is_global and not OWN[name].is_global:
+    if name in SESSION_SETTINGS and not is_global and not SESSION_SETTINGS[name].is_global:
         return
-    if name in OWN or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
+    if name in SESSION_SETTINGS or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
         checker.judge.require(Right.OPERATE)
     elif name not in LOCAL_SETTINGS:
         raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")

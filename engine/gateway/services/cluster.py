@@ -18,10 +18,10 @@ from ...parser.consistency import Consistency
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...consensus.coordination.cluster_settings import Balancer
     from ...consensus.coordination.store import Store
     from ...errors import Error, Notice
     from ...planner.balancing import Reader
+    from ...settings import Balancer
     from ...storage.checksum import Checksums
     from ...types import Parameters, Row
     from ..results.query_start import WantsArrow

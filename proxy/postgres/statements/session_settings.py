@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.access.builtin import LOCAL_SETTINGS
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.own_settings import OWN
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.settings import SESSION_SETTINGS
 from duckraft.engine.storage import duck
 from duckraft.engine.types import quote_identifier, quote_string
 
@@ -124,7 +124,7 @@ class SessionSettings:
     def knows(self, name: str) -> bool:
         """Whether this setting is kept here, or through here; any other is DuckDB's."""
         folded = name.lower()
-        if folded in KNOWN or folded in OWN or folded in OF_TRANSACTION or folded in OF_DUCKDB:
+        if folded in KNOWN or folded in SESSION_SETTINGS or folded in OF_TRANSACTION or folded in OF_DUCKDB:
             return True
         return folded in ("timezone", SEARCH_PATH) or "." in name
 
@@ -135,8 +135,8 @@ class SessionSettings:
             return "on"  # By these drivers find, among several hosts, the one that takes changes.
         if folded in OF_TRANSACTION:
             return self._of_transaction(folded)
-        if folded in OWN and folded not in self._waiting:
-            return self._session().context.own_settings.get(folded, OWN[folded].default)
+        if folded in SESSION_SETTINGS and folded not in self._waiting:
+            return self._session().context.own_settings.get(folded, SESSION_SETTINGS[folded].default)
         if folded == SEARCH_PATH and (path := self._session().context.search_path) is not self._path:
             return _DEFAULT_PATH if path is None else ", ".join(map(str, dict.fromkeys(path.searched)))
         if folded in self._values:
@@ -159,7 +159,7 @@ class SessionSettings:
         for name in {
             SEARCH_PATH,
             *self._values,
-            *(name for name in OWN if self.get(name) != OWN[name].default),
+            *(name for name in SESSION_SETTINGS if self.get(name) != SESSION_SETTINGS[name].default),
         }:
             if name not in KNOWN or not KNOWN[name].fixed:
                 self.reset(name)
@@ -202,7 +202,7 @@ class SessionSettings:
     def all(self) -> list[tuple[str, str]]:
         """Every setting that has a value, with it, by name."""
         names = {
-            *(setting.name for setting in KNOWN.values()), *OWN, TIME_ZONE, SEARCH_PATH,
+            *(setting.name for setting in KNOWN.values()), *SESSION_SETTINGS, TIME_ZONE, SEARCH_PATH,
             *(name for name in self._values if "." in name),
         }  # fmt: skip
         return [(name, self.get(name) or "") for name in sorted(names, key=str.lower)]
@@ -222,8 +222,8 @@ class SessionSettings:
     def _default(self, folded: str) -> str:
         if folded in KNOWN:
             return KNOWN[folded].default
-        if folded in OWN:
-            return OWN[folded].default
+        if folded in SESSION_SETTINGS:
+            return SESSION_SETTINGS[folded].default
         if folded in OF_DUCKDB:
             with self._database.gateway.asking(about_rows=False) as connection:
                 asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
@@ -247,8 +247,8 @@ class SessionSettings:
         folded = name.lower()
         if folded == "timezone":
             return time_zone(self._database, value)
-        if folded in OWN:
-            return OWN[folded].checked(value)
+        if folded in SESSION_SETTINGS:
+            return SESSION_SETTINGS[folded].checked(value)
         if folded in KNOWN:
             return KNOWN[folded].checked(value)
         if folded == SEARCH_PATH:
@@ -281,7 +281,7 @@ class SessionSettings:
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engines(self, folded: str) -> bool:
-        return folded in OWN or folded in OF_DUCKDB or folded == SEARCH_PATH or "." in folded
+        return folded in SESSION_SETTINGS or folded in OF_DUCKDB or folded == SEARCH_PATH or "." in folded
 
 
 def _set_sql(folded: str, value: str) -> str:

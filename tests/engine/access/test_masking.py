@@ -3,9 +3,8 @@
 import pytest
 
 from duckraft.engine.access.masking import is_plain, masked
-from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.own_settings import OWN
+from duckraft.engine.settings import CLUSTER_SETTINGS, SESSION_SETTINGS
 
 from .conftest import As, refused
 
@@ -114,8 +113,8 @@ def test_a_statement_without_secrets_stays_the_same_object(sql: str) -> None:
 
 
 def test_the_settings_of_duckraft_are_shown_unless_they_have_secrets() -> None:
-    public = {name for name, setting in SETTINGS.items() if setting.shown is str}
-    for name in public | set(OWN):
+    public = {name for name, setting in CLUSTER_SETTINGS.items() if setting.shown is str}
+    for name in public | set(SESSION_SETTINGS):
         sql = f"SET {name} = 'x'"
         assert masked(sql) is sql
 

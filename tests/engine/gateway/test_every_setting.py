@@ -12,8 +12,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.own_settings import OWN
 from duckraft.engine.session import Session
+from duckraft.engine.settings import SESSION_SETTINGS
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
@@ -184,7 +184,7 @@ def test_without_external_access_tables_are_still_made(tmp_path: Path) -> None:
         assert error_of(session, f"FROM read_text('{tmp_path}/outside')").sqlstate == "42501"
 
 
-@pytest.mark.parametrize("name", sorted(OWN))
+@pytest.mark.parametrize("name", sorted(SESSION_SETTINGS))
 def test_settings_of_our_own_are_read_like_others(database: Database, session: Session, name: str) -> None:
     value = {
         "duckraft_binding": "streamed",
@@ -201,8 +201,8 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         "slow_query_values": "masked",
         "dialect": "duckdb",  # In the other one these queries mean PostgreSQL's settings.
     }.get(name, "1min")
-    elsewhere = value if OWN[name].is_global else OWN[name].default
-    assert rows(session, f"SHOW {name}") == [(OWN[name].default,)]
+    elsewhere = value if SESSION_SETTINGS[name].is_global else SESSION_SETTINGS[name].default
+    assert rows(session, f"SHOW {name}") == [(SESSION_SETTINGS[name].default,)]
     session.execute(f"SET {name} = '{value}'")
     for sql in (
         f"SHOW {name}",
@@ -216,7 +216,7 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         session.execute(f"SELECT current_setting('{name}')").columns[0].name == f"current_setting('{name}')"
     )
     session.execute(f"RESET {name}")
-    assert rows(session, f"SHOW {name}") == [(OWN[name].default,)]
+    assert rows(session, f"SHOW {name}") == [(SESSION_SETTINGS[name].default,)]
 
 
 @pytest.mark.parametrize(

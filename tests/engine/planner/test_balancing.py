@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from duckraft.engine.consensus.coordination.cluster_settings import Balancer
 from duckraft.engine.planner.balancing import Reader, deal
+from duckraft.engine.settings import Balancer
 
 BIG = Reader(1, "big", zone="east", threads=8, running=5, health=100)
 SMALL = Reader(2, "small", zone="west", threads=4, running=0, health=50)

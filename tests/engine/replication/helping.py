@@ -9,12 +9,12 @@ from typing import Any, cast
 
 import pyarrow as pa
 
-from duckraft.engine.consensus.coordination.cluster_settings import Balancer
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.services.cluster import Cluster
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.planner.balancing import Reader
 from duckraft.engine.replication.records import Kind, Record
+from duckraft.engine.settings import Balancer
 
 from .in_process import Member, Members
 

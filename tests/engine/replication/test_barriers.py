@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.consensus.coordination.cluster_settings import SETTINGS
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.replication import barriers
 from duckraft.engine.replication.journal import Journal
+from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .in_process import Member, Members, wait_for
 
@@ -59,9 +59,9 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
         primary = members.primary()
         primary.replica.journal.driver.set_times(0.04, 60)  # The others may go by the least timeout by now.
         _sure(members)
-        least_s = milliseconds(SETTINGS["failure_timeout"].checked("100ms"), "") / 1000
+        least_s = milliseconds(CLUSTER_SETTINGS["failure_timeout"].checked("100ms"), "") / 1000
         with pytest.raises(ProgrammingError):
-            SETTINGS["failure_timeout"].checked("99ms")
+            CLUSTER_SETTINGS["failure_timeout"].checked("99ms")
         clock, asked_s = time.clock_gettime, time.clock_gettime(time.CLOCK_BOOTTIME)
         monkeypatch.setattr(time, "clock_gettime", lambda which: max(clock(which), asked_s + least_s))
         assert not primary.replica.journal.barriers.leads_for_sure()

@@ -20,9 +20,9 @@ from ....errors import Error, Notice, SerializationError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
 from ....executor.remote.stale_plans import OutdatedPlanError
-from ....gateway.own_settings import REVOCABLE_READS
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
+from ....settings import REVOCABLE_READS
 from ....transactions.distributed.consistent_snapshot import cut
 from ....transactions.distributed.steps import HOME, Ask, Hold
 from ....transactions.transaction import Transaction

@@ -15,7 +15,6 @@ from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
 from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
 from ....gateway.connections.table_locks import Uses
-from ....gateway.own_settings import FAST_PATH
 from ....gateway.results.query_start import Always
 from ....gateway.results.result import Result
 from ....monitoring.recorder import recording
@@ -23,6 +22,7 @@ from ....parser.fingerprint import lately, literal_value
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.tier import Tier
+from ....settings import FAST_PATH
 from ....storage.returning import Texts
 from ....storage.row_writes import Key
 from ....storage.settings import without_time

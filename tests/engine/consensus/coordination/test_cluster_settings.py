@@ -4,20 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.consensus.coordination.cluster_settings import (
-    SETTINGS,
-    Balancer,
-    ClusterSettings,
-    ReplicationMode,
-    Setting,
-    checked,
-    replication,
-    with_defaults,
-)
+from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings, checked, with_defaults
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.settings import CLUSTER_SETTINGS, Balancer, ReplicationMode, Setting, replication
 
 
-@pytest.mark.parametrize("setting", SETTINGS.values(), ids=lambda setting: setting.name)
+@pytest.mark.parametrize("setting", CLUSTER_SETTINGS.values(), ids=lambda setting: setting.name)
 def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
     assert checked({}, setting.name, setting.default) == setting.default == checked({}, setting.name, None)
 
@@ -81,7 +73,7 @@ def test_durations_are_seconds_for_those_that_wait() -> None:
 
 def test_what_a_newer_version_has_set_counts_as_not_set() -> None:
     known = with_defaults({"replication_mode": "by moonlight", "moon": "full", "absence_timeout": "7s"})
-    assert known == {name: one.default for name, one in SETTINGS.items()} | {"absence_timeout": "7s"}
+    assert known == {name: one.default for name, one in CLUSTER_SETTINGS.items()} | {"absence_timeout": "7s"}
 
 
 def test_a_balancer_is_read_however_it_is_written() -> None:

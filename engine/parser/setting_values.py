@@ -1,0 +1,91 @@
+"""These are the types of values that settings take. Each turns what a user writes into one canonical text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from urllib.parse import urlsplit
+
+from ..errors import ProgrammingError
+from ..lazy import dataclass, regex
+from .durations import milliseconds, shown
+
+_BOOLEANS = dict.fromkeys(("on", "true", "yes", "1"), "on") | dict.fromkeys(
+    ("off", "false", "no", "0"), "off"
+)
+_SIZE = regex(r"([0-9]+)([KMGT])(I?)B")
+
+
+@dataclass(frozen=True, slots=True)
+class Values:
+    """takes: describes them for users. read: gets a value and its setting's name, and returns None for a wrong one."""
+
+    takes: str
+    read: Callable[[str, str], str | None]
+
+
+def one_of(*words: str) -> Values:
+    """Accept these in any case. A hyphen or an underscore may stand for a blank."""
+    known = {str(word): str(word) for word in words}
+    return Values(
+        ", ".join(known), lambda value, _: known.get(re.sub(r"[\s_-]+", " ", value.strip()).lower())
+    )
+
+
+def boolean(*others: str) -> Values:
+    """Accept on and off with their synonyms, and these other words."""
+    known = _BOOLEANS | {word: word for word in others}
+    return Values(", ".join(("on", "off", *others)), lambda value, _: known.get(value.lower()))
+
+
+def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -> Values:
+    """Accept what matches a pattern in any case, and store it without blanks."""
+
+    def read(value: str, _name: str) -> str | None:
+        is_valid = re.fullmatch(pattern, value.strip(), re.IGNORECASE | re.ASCII)
+        return fold("".join(value.split())) if is_valid else None
+
+    return Values(takes, read)
+
+
+def duration(least: str = "", most: str = "", *, zero: str = "", off: str = "") -> Values:
+    """Accept a duration, within bounds if any are given. zero, off: what these values mean, if they are special."""
+    takes = "a duration" + (most and f" from {least} to {most}") + (zero and f"; 0 for {zero}")
+
+    def read(value: str, name: str) -> str:
+        if off and value.lower() == "off":
+            return "off"
+        given_ms = milliseconds(value, name)
+        is_bounded = most and (given_ms or not zero)
+        if is_bounded and not milliseconds(least, name) <= given_ms <= milliseconds(most, name):
+            raise ProgrammingError(
+                f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"Use {takes}."
+            )
+        return shown(given_ms)
+
+    return Values(takes + (off and f", off for {off}"), read)
+
+
+def size_bytes(value: str) -> int:
+    """Return the bytes of a size that a setting has accepted, such as 10GB, 64MiB or 0."""
+    if (found := _SIZE.fullmatch(value.upper())) is None:
+        return 0
+    return int(int(found[1]) * (1024 if found[3] else 1000) ** ("KMGT".index(found[2]) + 1))
+
+
+def web_address(value: str, _name: str) -> str | None:
+    """Read an HTTP or HTTPS URL, or `none`."""
+    if (url := value.strip()).lower() in ("", "none"):
+        return "none"
+    try:
+        parts = urlsplit(url)
+        has_host = bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return None
+    return url if has_host and parts.scheme in ("http", "https") and re.fullmatch("[!-~]+", url) else None
+
+
+def masked_url(value: str) -> str:
+    """What others see of such an address: who has the rest of it can send there, too."""
+    parts = urlsplit(value)
+    return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}/***" if parts.netloc else value

@@ -1,0 +1,289 @@
+"""This is the registry of duckraft's SQL settings, for sessions, nodes and clusters.
+
+SET, SHOW, `duckdb_settings()` and docs/settings.md are derived from it. A value is stored as canonical text.
+`commands/settings.py` applies those of sessions and nodes, and `consensus/coordination/cluster_settings.py` reads
+those of clusters. The archive's settings are fields of the catalog (`gateway/archive_settings.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from enum import StrEnum
+from functools import lru_cache
+
+from .errors import ProgrammingError
+from .lazy import dataclass, regex
+from .parser.consistency import Consistency
+from .parser.dialect import Dialect
+from .parser.isolation import Isolation, isolation_level
+from .parser.setting_values import (
+    Values,
+    boolean,
+    duration,
+    masked_url,
+    matching,
+    one_of,
+    size_bytes,
+    web_address,
+)
+
+REVOCABLE_READS = "duckraft_revocable_reads"
+FAST_PATH = "fast_path"
+ALL_NODES = "all"
+UNNAMED = "none"
+HEARTBEATS_MISSED = 3
+"""A failure timeout is at least so many heartbeats long: one may be late without a failover."""
+FAILURE_TIMEOUT_LEAST_MS = 100
+"""Whatever is set, and whoever has heard of it: no node takes part in an election earlier."""
+_NAME_CHARACTERS_MAX = 63
+_MODE = regex(r"\s*(?:(sync|async)|semi[ _-]?sync\s*(?:\(\s*([1-9]\d?)\s*\))?)\s*", re.IGNORECASE)
+
+
+class ReplicationMode(StrEnum):
+    """When a commit is acknowledged. Never before a quorum has it, but for ASYNC.
+
+    SYNC: when all replicas that are in sync have it. SEMI_SYNC: when so many replicas have it. ASYNC: when it is
+    durable on the primary, so that a failover may lose it.
+    """
+
+    SYNC = "sync"
+    SEMI_SYNC = "semi sync"
+    ASYNC = "async"
+
+
+class Balancer(StrEnum):
+    """How the shards that a query reads are dealt to the nodes that can read them.
+
+    ROUND_ROBIN: to one after the other. WEIGHTED: by the threads of each. LEAST_CONNECTIONS: to those with the fewest
+    running statements. HEALTH_SCORE: by the health of each. NEAREST_ZONE: to those in the zone of the asked node, by
+    their threads.
+    """
+
+    ROUND_ROBIN = "round robin"
+    WEIGHTED = "weighted"
+    LEAST_CONNECTIONS = "least connections"
+    HEALTH_SCORE = "health score"
+    NEAREST_ZONE = "nearest zone"
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """is_global: whether all sessions of a node share its value. shown: hides the secrets of a value."""
+
+    name: str
+    default: str
+    values: Values
+    description: str
+    is_global: bool = False
+    shown: Callable[[str], str] = str
+
+    def checked(self, value: str) -> str:
+        """Return the canonical text of a value. Raises ProgrammingError (22023)."""
+        if (text := self.values.read(value, self.name)) is None:
+            raise ProgrammingError(
+                f'invalid value for "{self.name}": "{value}"',
+                sqlstate="22023",
+                hint=f"Valid values: {self.values.takes}.",
+            )
+        return text
+
+
+@lru_cache
+def replication(value: str) -> tuple[ReplicationMode, int]:
+    """The mode, and how many replicas must have a commit in SEMI_SYNC. Raises ProgrammingError (22023)."""
+    found = _MODE.fullmatch(value)
+    if found is None:
+        raise ProgrammingError(
+            f'invalid value for "replication_mode": "{value}"',
+            sqlstate="22023",
+            hint="Use sync, async, or semi sync (k), where k (1 to 99) replicas must acknowledge a commit.",
+        )
+    if found[1]:
+        return ReplicationMode(found[1].lower()), 0
+    return ReplicationMode.SEMI_SYNC, int(found[2] or 1)
+
+
+def _mode(value: str, _name: str) -> str:
+    mode, replicas = replication(value)
+    return f"{mode} ({replicas})" if replicas else str(mode)
+
+
+def _isolation(value: str, _name: str) -> str | None:
+    return None if (level := isolation_level(value)) is None else level.value
+
+
+def _cluster_name(value: str, _name: str) -> str | None:
+    name = value.strip() or UNNAMED
+    return name if len(name) <= _NAME_CHARACTERS_MAX and name.isprintable() else None
+
+
+def _by_name(*settings: Setting) -> dict[str, Setting]:
+    return {setting.name: setting for setting in settings}
+
+
+_TIMEOUT = duration(zero="no limit")
+
+SESSION_SETTINGS = _by_name(
+    Setting("statement_timeout", "0", _TIMEOUT, "Maximum duration of a statement"),
+    Setting("lock_timeout", "0", _TIMEOUT, "Maximum wait for each lock"),
+    Setting("transaction_timeout", "0", _TIMEOUT, "Maximum duration of a transaction"),
+    Setting("idle_in_transaction_session_timeout", "0", _TIMEOUT, "Maximum idle time within a transaction"),
+    Setting(
+        "default_transaction_isolation",
+        "read committed",
+        Values(", ".join(Isolation), _isolation),
+        "Isolation level of new transactions",
+    ),
+    Setting("default_transaction_read_only", "off", boolean(), "Whether new transactions are read-only"),
+    Setting(
+        "default_table_strategy",
+        "hash",
+        one_of("hash", "reference"),
+        "Sharding of a CREATE TABLE without a clause: primary key hash or reference table",
+    ),
+    Setting(
+        FAST_PATH,
+        "on",
+        boolean("verify"),
+        "Whether statements by primary key use write sets and the row cache",
+    ),
+    Setting("dialect", "duckdb", one_of(*Dialect), "SQL dialect that applies where the two differ"),
+    Setting("consistency", "strong", one_of(*Consistency), "Consistency level of reads in a cluster"),
+    Setting(
+        "duckraft_catalog_version",
+        "any",
+        matching("any|[0-9]+", "any, a number"),
+        "Internal: catalog version that queries and DML require in a group",
+    ),
+    Setting(
+        "duckraft_switches",
+        "any",
+        matching("any|[0-9]+-[0-9]+", "any, first-last"),
+        "Internal: range that a group replica's last layout switch must be in",
+    ),
+    Setting(
+        REVOCABLE_READS,
+        "off",
+        boolean(),
+        "Internal: whether reads in a group yield to writes and DDL after 10 s, as for read-only users",
+    ),
+    Setting("max_staleness", "5s", duration(), "Maximum staleness of reads with bounded consistency"),
+    Setting("failover_timeout", "10s", duration(), "How long a statement waits for a new primary"),
+    Setting(
+        "duckraft_binding",
+        "auto",
+        one_of("attached", "streamed", "nodes", "auto"),
+        "How queries read the shards",
+    ),
+    Setting("result_cache", "on", boolean(), "Whether this session uses the result cache, if it has a size"),
+    Setting(
+        "result_cache_size",
+        "0",
+        matching(
+            r"0|[0-9]{1,15}\s*[KMGT]i?B",
+            "a size such as 256MB; 0 for no cache",
+            lambda size: size if size_bytes(size) else "0",
+        ),
+        "Memory limit of the result cache",
+        is_global=True,
+    ),
+    Setting(
+        "slow_query_threshold",
+        "1s",
+        duration(zero="all", off="none"),
+        "Minimum duration for the slow-query log",
+        is_global=True,
+    ),
+    Setting(
+        "slow_query_values",
+        "shown",
+        one_of("shown", "masked"),
+        "Whether the slow-query log shows values",
+        is_global=True,
+    ),
+)
+"""SET changes these, for a session or its node. They have PostgreSQL's names where its users expect them."""
+
+CLUSTER_SETTINGS = _by_name(
+    Setting(
+        "replication_mode",
+        "semi sync (1)",
+        Values("sync, semi sync (k), async", _mode),
+        "What a commit waits for: all in-sync replicas, k replicas, or only the primary (a failover may lose it). "
+        "Tables can override it",
+    ),
+    Setting(
+        "heartbeat_interval", "100ms", duration("20ms", "10s"), "Interval between the primary's heartbeats"
+    ),
+    Setting(
+        "failure_timeout",
+        "500ms",
+        duration(f"{FAILURE_TIMEOUT_LEAST_MS}ms", "1min"),
+        f"Time without a heartbeat before an election; at least {HEARTBEATS_MISSED} heartbeats",
+    ),
+    Setting(
+        "absence_timeout",
+        "5s",
+        duration("1s", "10min"),
+        "Time before an unresponsive node is considered down and SYNC commits stop waiting for it",
+    ),
+    Setting(
+        "replica_lag_limit",
+        "0",
+        duration("10ms", "1d", zero="no limit"),
+        "Maximum lag at which a replica serves reads, except WEAK reads",
+    ),
+    Setting(
+        "read_balancer",
+        "weighted",
+        one_of(*Balancer),
+        "How a large query's shards are assigned to nodes: round robin, or by threads, running statements, health,"
+        " or threads in the coordinator's zone",
+    ),
+    Setting(
+        "replicas",
+        ALL_NODES,
+        matching("all|[1-9][0-9]?", "all, 1 to 99"),
+        "Replicas per shard. A larger cluster forms replication groups and distributes new SHARD BY tables over "
+        "them",
+    ),
+    Setting(
+        "balancing",
+        "advise",
+        one_of("off", "advise", "on"),
+        "Whether shard splits and moves are recommended (SHOW ADVICE) or run automatically",
+    ),
+    Setting(
+        "balancing_interval",
+        "30s",
+        duration("1s", "1h"),
+        "Interval between balancing checks; load must persist for two intervals",
+    ),
+    Setting(
+        "shard_size_limit",
+        "50GB",
+        matching(r"[1-9][0-9]{0,8}\s*[MGT]B", "a size in MB, GB or TB", str.upper),
+        "Uncompressed size above which a shard is too large, including co-located tables",
+    ),
+    Setting(
+        "shard_load_limit",
+        "1000",
+        matching("[1-9][0-9]{0,8}", "1 or more"),
+        "Statements per second above which a shard is too busy, including co-located tables",
+    ),
+    Setting(
+        "alert_webhook",
+        "none",
+        Values("an HTTP or HTTPS URL, none", web_address),
+        "URL that receives alerts; SHOW ALERT_WEBHOOK shows it unmasked",
+        shown=masked_url,
+    ),
+    Setting(
+        "cluster_name",
+        UNNAMED,
+        Values(f"a line of up to {_NAME_CHARACTERS_MAX} characters, none", _cluster_name),
+        "Cluster name in alerts; defaults to the cluster ID",
+    ),
+)
+"""SET CLUSTER changes these, on all nodes."""
