@@ -10,6 +10,8 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
+import msgspec
+
 from ...sharding.rebalancing.advice import Move
 from .store import Delete, Store, Transaction
 
@@ -24,10 +26,7 @@ def begin_move(store: Store, move: Move) -> None:
 def begun_move(store: Store) -> Move | None:
     """The one that is noted."""
     entry = store.get(_KEY)
-    if entry is None:
-        return None
-    told = json.loads(entry.value)
-    return Move(told["group"], tuple(told["before"]), tuple(told["after"]))
+    return None if entry is None else msgspec.json.decode(entry.value, type=Move)
 
 
 def end_move(store: Store) -> None:

@@ -11,9 +11,11 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict
 
+import msgspec
+
 from ...catalog.alert_rules import Level
 from ...lazy import dataclass
-from .states import AlertEvent, AlertState, Happening, State
+from .states import AlertEvent, AlertState, Happening
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,17 +56,4 @@ def encode(snapshot: Snapshot) -> bytes:
 
 def decode(message: bytes) -> Snapshot:
     """The snapshot in a message. Raises ValueError, KeyError or TypeError."""
-    found = json.loads(message)
-    entries = {
-        key: Entry(
-            one["name"],
-            Level(one["level"]),
-            AlertState(**{**one["state"], "state": State(one["state"]["state"])}),
-        )
-        for key, one in found["entries"].items()
-    }
-    events = tuple(
-        AlertEvent(**{**one, "level": Level(one["level"]), "event": Happening(one["event"])})
-        for one in found["events"]
-    )
-    return Snapshot(entries, events)
+    return msgspec.convert(json.loads(message), Snapshot)

@@ -20,6 +20,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 
+import msgspec
+
 from ...errors import LogDamagedError, OperationalError
 from ...lazy import dataclass
 from .objects import Objects
@@ -229,12 +231,8 @@ def _decoded(data: bytes, key: str) -> BaseBackup:
         fields = json.loads(data)
         if (found := fields.pop("format")) != FORMAT:
             raise ValueError(f"it has format {found}, and this version reads {FORMAT}")
-        files = tuple(
-            ShardFile(**{**file, "pieces": tuple(Piece(**piece) for piece in file["pieces"])})
-            for file in fields["files"]
-        )
-        return BaseBackup(**{**fields, "catalog": fields["catalog"].encode(), "files": files})
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        return msgspec.convert({**fields, "catalog": fields["catalog"].encode()}, BaseBackup)
+    except (msgspec.ValidationError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise LogDamagedError(
             f'the base backup "{key}" cannot be read: {error}',
             hint="Use the version of duckraft that wrote the archive, or a later one.",

@@ -9,6 +9,8 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 
+import msgspec
+
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.replication.replica import Replica
@@ -73,5 +75,6 @@ class Told:
 
 def ask_standing(links: Links, address: str, timeout_s: float) -> Sequence[Standing]:
     """What the node there tells. Raises errors.Error."""
-    told = json.loads(b"".join(links.ask(address, _SERVICE, _WITH_DISKS, timeout_s)))
-    return [Standing(**one) for one in told]
+    return msgspec.json.decode(
+        b"".join(links.ask(address, _SERVICE, _WITH_DISKS, timeout_s)), type=list[Standing]
+    )

@@ -232,7 +232,7 @@ def test_a_value_that_is_no_object_is_refused(value: Any) -> None:
 @pytest.mark.parametrize(
     ("field", "wrong", "message"),
     [
-        ("state", "melting", "unknown state"),
+        ("state", "melting", "state of table"),
         ("strategy", {"kind": "astrology", "key": []}, "astrology"),
         ("strategy", {"kind": "hash", "key": [["id", "BIGINT"]], "shards": 0}, "strategy of table"),
     ],
