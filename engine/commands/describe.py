@@ -25,7 +25,7 @@ from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
 from ..lazy import dataclass
 from ..parser.advisory import parse_advisory
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.explain import parse_explain
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, Lexeme, scan, significant
@@ -38,7 +38,6 @@ from ..storage import duck
 from ..types import Column
 from .locks import TOKEN
 
-CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
 _SILENT = frozenset(StatementKind) - {
     StatementKind.EXPLAIN,
@@ -111,7 +110,7 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     text, kind = statement.text, statement.kind
     count = max(parameter_count(text), len(declared))
     known = [*declared, *[None] * (count - len(declared))]
-    if kind not in QUERIES | CHANGES:
+    if kind not in QUERIES | ROW_WRITES:
         return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, text, kind))
     _type_changes_within(context, text, known)
     asked = _bindable(context, text, kind)
@@ -144,7 +143,7 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
     """
     sql = number_parameters(sql)
     kind = Statement(sql).kind
-    if kind not in QUERIES | CHANGES:
+    if kind not in QUERIES | ROW_WRITES:
         return {}
     asked = _bindable(context, sql, kind)
     with binding_connection(context, asked, kind) as connection:
@@ -158,7 +157,7 @@ def binder_errors(context: Context, sql: str) -> Iterator[str]:
         if one.is_at_top:
             yield from binder_errors(context, with_common(one.before, sql[one.start : one.end]))
     kind = Statement(sql).kind
-    if kind in QUERIES | CHANGES:
+    if kind in QUERIES | ROW_WRITES:
         asked = _bindable(context, sql, kind)
         with binding_connection(context, asked, kind) as connection:
             told = duck.rows(
@@ -258,7 +257,7 @@ def binding_connection(
 
     Not on the session's own connections, where an error would end a transaction, but for what only they know.
     """
-    shard = shard_of_target(context, sql) if kind in CHANGES else None
+    shard = shard_of_target(context, sql) if kind in ROW_WRITES else None
     may_read_files = context.may_read_files or permission.may_read_files(context)
     if not may_read_files:
         context.gateway.access.keep_files_out()  # It may be the first that the server sees of such a client.
@@ -491,7 +490,7 @@ def _columns(
     connection: duck.Connection, sql: str, kind: StatementKind, types: Sequence[str]
 ) -> tuple[Column, ...] | None:
     text = _with_nulls(sql, types)
-    if kind in CHANGES:
+    if kind in ROW_WRITES:
         returned = _returned(text)
         if returned is None:
             return ()

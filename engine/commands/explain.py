@@ -28,11 +28,10 @@ from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..gateway.services.access_control import EMBEDDED
 from ..gateway.shards.binding import attached_sql
-from ..parser.classify import StatementKind
+from ..parser.classify import DDL, DML, StatementKind
 from ..parser.clauses import parse_create_table
 from ..parser.explain import AS_SQL, ExplainParts, parse_explain
 from ..parser.fingerprint import number_parameters
-from ..parser.lexer import significant
 from ..parser.locking import without_row_locks
 from ..parser.statement import Statement
 from ..storage import duck
@@ -45,23 +44,12 @@ if TYPE_CHECKING:
     from ..planner.plan import Plan, TableRoute
 
 _TEXT = "VARCHAR"
-_CHANGES = frozenset(
-    {
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.TRUNCATE,
-        StatementKind.COPY_FROM,
-    }
-)
-_WITHOUT_PLAN = frozenset(
-    {
-        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
-        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
-        *(StatementKind.COPY_TO, StatementKind.SETTING, StatementKind.CHECKPOINT, StatementKind.ATTACHMENT),
-    }
-)
+_WITHOUT_PLAN = DDL | {
+    StatementKind.COPY_TO,
+    StatementKind.SETTING,
+    StatementKind.CHECKPOINT,
+    StatementKind.ATTACHMENT,
+}
 
 
 def explain(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -80,7 +68,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
         query = with_rowids(context, without_row_locks(body))
         return _explain_query(context, query, parameters, parts)
-    if inner.kind in _CHANGES:
+    if inner.kind in DML:
         with part_of_statement(parts.body_start):
             return _explain_change(context, inner, parameters, parts)
     if inner.kind in _WITHOUT_PLAN:
@@ -114,7 +102,7 @@ def _explain_other(
             )
     else:
         duck.parse(context.connections.gateway, statement.text)
-    verb = " ".join(filter(None, (significant(statement.text)[0].upper, statement.object_kind)))
+    verb = " ".join(filter(None, (statement.verb, statement.object_kind)))
     values: Values = {"tier": "other", "statement": verb}
     lines = [verb]
     if parts.analyze:

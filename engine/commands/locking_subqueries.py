@@ -21,7 +21,7 @@ from ..gateway.composed import at_position
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind
 from ..parser.locking import locking_subquery
@@ -34,15 +34,7 @@ from ..sharding.values import sql_literal
 from ..types import Column, Parameters, Row, quote_identifier
 from .transactions import own_transaction
 
-_KINDS = frozenset(
-    {
-        StatementKind.ROW_LOCKS,
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-    }
-)
+_KINDS = ROW_WRITES | {StatementKind.ROW_LOCKS}
 _INEXACT = re.compile(r"INTERVAL|_NS\b|^(?:STRUCT|MAP|UNION|VARIANT|GEOMETRY)")
 """Types whose values change on their way through Python."""
 _INFINITE = (datetime.date.min, datetime.date.max)

@@ -18,7 +18,7 @@ from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
 from ..parser.isolation import Isolation
-from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.lexer import Kind, Lexeme, first_word, significant
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
@@ -75,7 +75,7 @@ def _is_kept(context: Context, sql: str, lexemes: list[Lexeme]) -> bool:
 
 def shown(context: Context, sql: str) -> Result | None:
     """`SHOW name` of a setting of our own, or of transactions; None for every other statement."""
-    lexemes = significant(sql) if sql[:5].lower() == "show " and len(sql) < 100 else []
+    lexemes = significant(sql) if first_word(sql) == "SHOW" else []
     words = [lexeme.identifier.lower() for lexeme in lexemes[1:] if lexeme.text != ";"]
     if len(words) == 1 and words[0] in READABLE and words[0] != "archive":  # That is a list, too.
         one = READABLE[words[0]]

@@ -15,7 +15,7 @@ from ..gateway.home import HOME
 from ..gateway.results.result import Result, columns_of
 from ..parser.classify import OF_THE_MOMENT, StatementKind
 from ..parser.copy_to import parse_copy_to
-from ..parser.lexer import significant
+from ..parser.lexer import first_word, significant
 from ..parser.names import name_at
 from ..parser.show import parse_shown_list
 from ..parser.statement import Statement
@@ -49,7 +49,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     connection = duck.execute(context.connections.gateway, statement.text, parameters)
     columns = columns_of(connection)
-    tag = statement.text.split(None, 1)[0].upper()
+    tag = statement.verb
     if [column.name for column in columns] == ["Success"]:
         return Result((), tag)
     if statement.kind is StatementKind.COPY_TO and [column.name for column in columns] == ["Count"]:
@@ -171,7 +171,7 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
 
 def called(context: Context, sql: str) -> Result | None:
     """A CALL that concerns more than the gateway's own memory; None for every other statement."""
-    lexemes = significant(sql) if sql.lstrip()[:5].lower() == "call " else []
+    lexemes = significant(sql) if first_word(sql) == "CALL" else []
     name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
     if name in ("enable_profiling", "disable_profiling"):
         return profiling.call(context, sql, lexemes)

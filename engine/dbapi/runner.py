@@ -20,7 +20,7 @@ from ..errors import (
 from ..gateway.results.query_start import WantsArrow
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
-from ..parser.classify import StatementKind, classify
+from ..parser.classify import DDL, DML, StatementKind, classify
 from ..parser.split import several_statements
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
@@ -32,20 +32,8 @@ from .sessions import AnySession
 from .variables import is_frame, is_relation
 
 _READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
-_CHANGES = frozenset(
-    {
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
-        *(StatementKind.TRUNCATE, StatementKind.COPY_FROM, StatementKind.PREPARED),
-        *(StatementKind.LOCK, StatementKind.ROW_LOCKS),
-    }
-)
-_DEFINITIONS = frozenset(
-    {
-        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
-        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
-        StatementKind.MATERIALIZED,
-    }
-)
+_CHANGES = DML | {StatementKind.PREPARED, StatementKind.LOCK, StatementKind.ROW_LOCKS}
+_DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
 
 
 Message = tuple[type[Warning], Warning]

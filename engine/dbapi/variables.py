@@ -15,7 +15,7 @@ from functools import lru_cache
 from types import FrameType
 from typing import Any
 
-from ..parser.classify import StatementKind, classify
+from ..parser.classify import DML, StatementKind, classify
 from ..parser.lexer import significant
 from ..parser.names import folded
 from ..parser.references import Sort, references
@@ -27,12 +27,6 @@ _PLAIN_ROWS = re.compile(
 )
 _NAME = re.compile(r"[^\W\d]\w*")
 _SHORT_CHARACTERS = 1024
-_CHANGES = frozenset(
-    {
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
-        *(StatementKind.TRUNCATE, StatementKind.COPY_FROM),
-    }
-)
 _READ_NOTHING = frozenset(
     {StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT, StatementKind.ACCESS, StatementKind.LOCK}
 )
@@ -83,7 +77,7 @@ def _sources(sql: str) -> tuple[str, ...]:
         if one.sort is Sort.RELATION and len(one.name) == 1 and not one.is_parent
     ]
     target = name_of_target(sql) or ("",)
-    if kind in _CHANGES:
+    if kind in DML:
         names = [one for one in names if (folded(one.name[0]),) != tuple(map(folded, target))]
     elif kind is StatementKind.CREATE_TABLE and names and names[0].name == target:
         names = names[1:]

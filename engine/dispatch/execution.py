@@ -21,7 +21,7 @@ from ..executor.settings import on_commit
 from ..gateway.own_settings import as_written, reading_own
 from ..gateway.results.result import Result
 from ..monitoring.recorder import recording
-from ..parser.classify import StatementKind
+from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.statement import Statement
 from ..parser.writable_ctes import changes_within
 from ..types import Parameters
@@ -31,13 +31,13 @@ from .routing import distribute
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
 _MANY = 1 << 30
-_MAY_NAME = frozenset(
-    {
-        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
-        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER),
-        *(StatementKind.ATTACHMENT, StatementKind.FILES),
-    }
-)
+_MAY_NAME = CREATE_OBJECT | {
+    StatementKind.CREATE_INDEX,
+    StatementKind.DROP,
+    StatementKind.ALTER,
+    StatementKind.ATTACHMENT,
+    StatementKind.FILES,
+}
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 _NEVER_FAST = frozenset({"SET", "CREATE", "DROP", "ALTER"})
 _OFTEN_FAST = frozenset({"SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "FROM"})

@@ -11,7 +11,7 @@ import time
 from .. import interruption
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.rows import HANDED_IN
@@ -19,15 +19,7 @@ from ..storage.rows import HANDED_IN
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """No attempt begins after so much time, or CPU time: a statement that has worked for longer may well be the cause."""
 _PAUSE_S = 0.05
-_REPEATABLE = frozenset(
-    {
-        StatementKind.QUERY,
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-    }
-)
+_REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
 def may_retry(context: Context, statement: Statement, error: Error) -> bool:

@@ -8,11 +8,9 @@ from ..errors import Error
 from ..executor import last_value
 from ..executor.context import Context, Handler
 from ..gateway.results.result import Result
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES
 from ..parser.statement import Statement
 from ..types import Parameters
-
-_WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 
 
 def reserve_sequences(
@@ -37,7 +35,7 @@ def _reserve_drawn(context: Context, statement: Statement) -> None:
     except Error:
         # A commit has reserved its values itself, and nothing else that a write has done survives a restart.
         is_restarted = context.connections.instance is not context.gateway.instance_in_any_state
-        if statement.kind not in _WRITES or not (
+        if statement.kind not in ROW_WRITES or not (
             is_restarted or context.gateway.transactions.supervisor.is_down
         ):
             raise

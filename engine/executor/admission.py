@@ -20,7 +20,7 @@ from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.equalities import Equalities
 from ..parser.explain import parse_explain
-from ..parser.fingerprint import lately
+from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
 from ..parser.reader import Reader
 from ..parser.row_sources import outer_equalities, row_sources
@@ -77,7 +77,7 @@ def admit(context: Context, statement: Statement) -> None:
     Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
     """
     sql, gateway = statement.written, context.gateway
-    if not context.may_queue or (_may_execute(sql) and statement.kind is StatementKind.PREPARED):
+    if not context.may_queue or statement.verb == "EXECUTE":
         return
     context.may_queue = False
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
@@ -96,14 +96,9 @@ def admit(context: Context, statement: Statement) -> None:
         raise MovedError  # Its tables or privileges may have changed while it waited.
 
 
-def _may_execute(sql: str) -> bool:
-    """Return whether a text may be an EXECUTE. Classifying every text would slow the fast paths down."""
-    return "execute" in sql[:_HEAD_CHARS].lower()
-
-
 def _shape(sql: str) -> str:
     """Return a text without its literals and comments."""
-    found = lately(sql)
+    found = fingerprint(sql)
     return _VARYING.sub(lambda part: part[1] or ("?" if part[2] else ""), sql) if found is None else found[0]
 
 

@@ -6,7 +6,6 @@ no rows, and stay allowed. The checks raise errors.Error.
 
 from __future__ import annotations
 
-import re
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -14,7 +13,7 @@ from ..access.roles import RELATION
 from ..catalog.uncommitted import committed_options
 from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.sessions import Client
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.clauses import parse_sort_change
 from ..parser.lexer import significant
 from ..parser.literals import selects_literals
@@ -33,14 +32,12 @@ if TYPE_CHECKING:
 
 REFRESHING = '"refresh of a materialized view"'
 """The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
-_MAY_DEFINE = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
-_DESCRIBES = re.compile(r"(?i)\s*(?:desc|describe|show)\s")
-_MAY_READ = frozenset(
-    {
-        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.COPY_TO, StatementKind.CREATE_TABLE),
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
-    }
-)
+_MAY_READ = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.COPY_TO,
+    StatementKind.CREATE_TABLE,
+}
 
 
 def is_guarded(context: Context, table: Table) -> bool:
@@ -89,7 +86,7 @@ def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
 def check_statement(context: Context, statement: Statement) -> None:
     """Before any statement, if the catalog has subscriptions or table options."""
     catalog = context.gateway.catalog
-    if _MAY_DEFINE.match(statement.written) and not statement.is_temporary:
+    if statement.verb in ("CREATE", "ALTER", "DROP") and not statement.is_temporary:
         _check_references(context, statement)
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.CREATE_TABLE:
@@ -128,7 +125,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
     if (
         statement.kind not in _MAY_READ
         or selects_literals(statement.text)
-        or _DESCRIBES.match(statement.text)
+        or statement.verb in ("DESC", "DESCRIBE", "SHOW")
     ):
         return
     names = {name for _, name in empty}

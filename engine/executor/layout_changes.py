@@ -15,7 +15,7 @@ from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
 from ..gateway.participants.markers import REQUEST
-from ..parser.classify import StatementKind
+from ..parser.classify import DML, ROW_WRITES, StatementKind
 from ..retry import attempts
 from ..storage.rows import HANDED_IN
 from .translations import is_outdated
@@ -38,24 +38,12 @@ _OF_NO_TABLE = frozenset(
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
 """They may be about a table that they do not name: by its index, by its schema, or as one of all."""
-_CHANGES = frozenset(
-    {
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
-        *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
-    }
-)
-ABOUT_ROWS = frozenset(
-    {
-        StatementKind.QUERY,
-        StatementKind.ROW_LOCKS,
-        StatementKind.LOCK,
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.TRUNCATE,
-    }
-)
+ABOUT_ROWS = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.LOCK,
+    StatementKind.TRUNCATE,
+}
 
 
 class MovedError(SerializationError):
@@ -100,7 +88,7 @@ def check(context: Context) -> None:
     )
     changed = [*_closed(context, catalog), *(one for one in catalog.listed_tables() if one.layout > layout)]
     # A trigger may write a table that is distributed by now, which takes another kind of transaction.
-    may_fire = statement.kind in _CHANGES and bool(triggers_of(catalog))
+    may_fire = statement.kind in DML and bool(triggers_of(catalog))
     if is_fenced or may_fire or _used(context, statement, catalog, changed):
         if context.group_sessions is not None:
             context.group_sessions.planned.forget()
@@ -147,6 +135,6 @@ def _used(context: Context, statement: Statement, catalog: Catalog, tables: list
         return tables
     if statement.written == REQUEST:  # Its table is named in a parameter.
         return tables
-    if statement.kind in _CHANGES:  # Keys have it look at other tables, and change them.
+    if statement.kind in DML:  # Keys have it look at other tables, and change them.
         return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]
     return reached(statement.text, catalog, tables)

@@ -33,7 +33,7 @@ from ..gateway.mentions import Mention, mentions
 from ..gateway.participants.markers import is_coordinator
 from ..gateway.results.result import Result
 from ..lazy import regex
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..storage.rows import HANDED_IN
@@ -53,7 +53,6 @@ _READ_NOTHING = frozenset(
     }
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
-_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 _TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
 """How the names of the functions begin that are told by an argument what they use."""
 
@@ -79,7 +78,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
         if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
         raise
-    if statement.kind is StatementKind.QUERY and catalogs.in_force is not catalog:
+    if catalogs.in_force is not catalog and statement.kind is StatementKind.QUERY:
         try:  # A replica replays DDL without waiting for table locks.
             _check_not_redefined(context, statement)
         except SerializationError:
@@ -141,7 +140,7 @@ def _has_given_way(context: Context, statement: Statement) -> bool:
 
     It has waited for rows of a transaction, which then came to a definition and waited for the writers of its table.
     """
-    if statement.kind not in _CHANGES or HANDED_IN in statement.written:
+    if statement.kind not in ROW_WRITES or HANDED_IN in statement.written:
         return False
     last = context.connections.transactions.shared.locks.deadlocks()
     return any(
@@ -261,7 +260,7 @@ def _check_is_there(context: Context, statement: Statement, catalog: Catalog) ->
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)
     names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]
-    if statement.kind in _CHANGES and (target := name_of_target(statement.text)):
+    if statement.kind in ROW_WRITES and (target := name_of_target(statement.text)):
         names.append(target)
     for name in names:
         is_ours = not gateway.is_elsewhere(name) and name[-1].lower() not in context.temporaries

@@ -19,7 +19,7 @@ from ..gateway.connections.table_locks import Uses
 from ..gateway.home import HOME
 from ..gateway.participants.markers import BOUND, MOVED_ROWS, NUMBERED, PLANNED
 from ..lazy import dataclass, regex
-from ..parser.classify import StatementKind
+from ..parser.classify import DML, StatementKind
 from ..parser.lexer import significant
 from ..parser.locking import LockTable, parse_lock
 from ..parser.references import References, Sort, references
@@ -36,12 +36,6 @@ if TYPE_CHECKING:
 
 Name = tuple[str, ...]
 
-DML = frozenset(
-    {
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
-        *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
-    }
-)
 _MAY_HAVE_DML = DML | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,

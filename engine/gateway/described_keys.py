@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
-from ..lazy import regex
 from ..parser.constraints import behind_name
-from ..parser.lexer import significant
+from ..parser.lexer import first_word, significant
 from ..parser.sequences import at_gateway
 from ..storage import duck
 from ..types import Parameters, quote_identifier, quote_string
@@ -23,14 +22,13 @@ from .shards.definitions import text_of
 from .shards.names import shard_table
 
 _TRACED = {"null": 2, "key": 3, "default": 4}
-_DESCRIBE = regex(r"(?i)\s*desc(?:ribe)?\b")
 
 
 def with_key_marks(
     gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
 ) -> str | None:
     """Return a query to run in place of such a DESCRIBE, or None if there is nothing to mark."""
-    if not _DESCRIBE.match(sql):
+    if first_word(sql) not in ("DESC", "DESCRIBE"):
         return None
     tables = reached(sql, gateway.catalog, gateway.catalog.ready_tables())
     if not any(map(local_constraints, tables)):

@@ -11,7 +11,7 @@ import re
 from ..cache import BoundedCache
 from ..lazy import dataclass, regex
 from ..parser.classify import classify
-from ..parser.fingerprint import lately
+from ..parser.fingerprint import fingerprint
 from ..parser.lexer import Kind, scan
 
 LONGEST_TEXT = 2048
@@ -46,7 +46,7 @@ class Shapes:
         if known is not None:
             return known
         text = text[:LONGEST_TEXT]
-        found = lately(text)
+        found = fingerprint(text)
         key = text if found is None else found[0]
         known = self._known.get(key)
         if known is None:

@@ -23,7 +23,7 @@ from ..access.masking import MASK, is_plain
 from ..cache import BoundedCache
 from ..errors import OperationalError
 from ..lazy import dataclass, logger
-from ..parser.fingerprint import lately
+from ..parser.fingerprint import fingerprint
 from ..planner.costs import Costs
 from ..planner.tier import Tier
 from ..storage.json_lines import JsonLines
@@ -172,7 +172,7 @@ class SlowQueries:
 
 
 def _shape_of(statement: str) -> str:
-    found = lately(statement[:LONGEST_TEXT])
+    found = fingerprint(statement[:LONGEST_TEXT])
     return statement[:LONGEST_TEXT] if found is None else found[0]
 
 

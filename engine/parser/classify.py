@@ -58,12 +58,28 @@ class StatementKind(StrEnum):
     EMPTY = "empty"
 
 
-_READ_FILES = frozenset(
-    {
-        *(StatementKind.QUERY, StatementKind.CREATE_TABLE, StatementKind.INSERT, StatementKind.COPY_TO),
-        *(StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE, StatementKind.EXPLAIN),
-    }
+ROW_WRITES = frozenset(
+    {StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE}
 )
+"""These writes may have subqueries and RETURNING."""
+DML = ROW_WRITES | {StatementKind.TRUNCATE, StatementKind.COPY_FROM}
+CREATE_OBJECT = frozenset(
+    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
+)
+"""These create an object that has an owner. An index belongs to its table."""
+DDL = CREATE_OBJECT | {
+    StatementKind.CREATE_INDEX,
+    StatementKind.DROP,
+    StatementKind.ALTER,
+    StatementKind.COMMENT,
+}
+
+_READ_FILES = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.CREATE_TABLE,
+    StatementKind.COPY_TO,
+    StatementKind.EXPLAIN,
+}
 _FILES = re.compile(r"read_(?:csv|json|ndjson)|\.(?:[ct]sv|json|jsonl|ndjson)\b", re.IGNORECASE)
 _CHARACTERS_BEFORE_VALUES = 20_000
 

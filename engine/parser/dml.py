@@ -16,6 +16,7 @@ from ..lazy import dataclass
 from .lexer import Kind, significant
 from .names import name_at
 from .reader import Piece, Reader, assignments
+from .text_cache import by_text
 
 _AFTER_RELATION = frozenset(
     ") , CROSS FULL GROUP INNER JOIN LEFT LIMIT NATURAL ON ORDER RIGHT USING WHERE".split()  # noqa: SIM905
@@ -86,6 +87,7 @@ class ChangeParts:
     returning: Piece | None = None
 
 
+@by_text
 def parse_change(text: str) -> ChangeParts | None:
     """Take apart an UPDATE, DELETE or MERGE."""
     reader = Reader(text)

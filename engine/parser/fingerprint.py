@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from decimal import Decimal
-from functools import lru_cache
 
 from ..lazy import regex
 from .lexer import Kind, scan
+from .text_cache import LONGEST_TEXT, by_text
 
 # What has no literals is one part, as long as it can be: each part costs a fraction of a microsecond.
 _PART = regex(
@@ -31,10 +31,9 @@ _PART = regex(
     re.VERBOSE,
 )
 _FIXED, _STRING, _NUMBER = 1, 2, 3
-LONGEST_TEXT = 65_536
-"""Characters; longer statements are seldom sent twice."""
 
 
+@by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
     """The shape of `text` and its literals in order, quotes included; None for a text too unusual for the fast road."""
     if len(text) > LONGEST_TEXT:
@@ -59,12 +58,6 @@ def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
         else:
             shape.append(" ")
     return ("".join(shape), tuple(literals)) if position == len(text) else None
-
-
-_AT_A_TIME = 64
-
-lately = lru_cache(_AT_A_TIME)(fingerprint)
-"""As `fingerprint`, for texts that the plan cache and monitoring look at, one soon after the other."""
 
 
 def with_literals(shape: str, literals: Sequence[str]) -> str:

@@ -189,6 +189,7 @@ def parse_insert(text: str) -> InsertParts | None:
     )
 
 
+@by_text
 def parse_copy(text: str) -> CopyParts | None:
     """Take apart a COPY … FROM."""
     lexemes = significant(text)

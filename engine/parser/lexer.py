@@ -158,10 +158,12 @@ def read_lexemes(text: str, position: int = 0) -> Iterator[Lexeme]:
 
 
 def first_word(text: str) -> str:
-    """Return the word that a text begins with, in upper case, or an empty string. The rest is not tokenized."""
+    """Return the word that a statement begins with, in upper case, or an empty string. The rest is not tokenized."""
     if plain := _PLAIN_START.match(text):
         return plain[1].upper()
-    return next((lexeme.upper for lexeme in read_lexemes(text) if lexeme.kind is not Kind.COMMENT), "")
+    return next(
+        (one.upper for one in read_lexemes(text) if one.kind is not Kind.COMMENT and one.text != ";"), ""
+    )
 
 
 def significant(text: str) -> list[Lexeme]:

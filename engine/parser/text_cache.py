@@ -12,17 +12,23 @@ from typing import TypeVar
 
 _T = TypeVar("_T")
 
+LONGEST_TEXT = 65_536
+"""Longer statements are seldom sent twice, and no cache keeps them."""
+
 _TEXTS = 128
-_SHORT, _LONGEST = 128, 8192
+_LONG_TEXTS = 8
+_SHORT, _LONG = 128, 8192
 """Short texts are kept apart, since each new literal in one would push out another."""
 
 
 def by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
     """The same function, which remembers. It looks at nothing but its text, and nobody changes what it gives."""
-    short, long = lru_cache(maxsize=_TEXTS)(read), lru_cache(maxsize=_TEXTS)(read)
+    short, medium, long = (lru_cache(count)(read) for count in (_TEXTS, _TEXTS, _LONG_TEXTS))
 
     @wraps(read)
     def reading(text: str) -> _T:
-        return (short if len(text) < _SHORT else long if len(text) <= _LONGEST else read)(text)
+        if (length := len(text)) < _SHORT:
+            return short(text)
+        return (medium if length <= _LONG else long if length <= LONGEST_TEXT else read)(text)
 
     return reading

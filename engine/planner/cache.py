@@ -12,13 +12,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
 from ..cache import BoundedCache
 from ..catalog.model import Table, UniqueKey
-from ..parser.fingerprint import fingerprint, lately, literal_value
+from ..parser.fingerprint import fingerprint, literal_value
 from ..storage.row_writes import RowFilter
 from ..types import Parameters
 from .comparison import Comparison, Constant
@@ -80,8 +79,7 @@ class PlanCache:
         """Return `shard`, with the rows that the statement may read there."""
         if not self._shapes or len(text) > LONGEST_TEXT:
             return None
-        # A text with parameters comes again as it is; one with literals seldom does.
-        found = lately(text) if parameters is None else _remembered(text)
+        found = fingerprint(text)
         if found is None:
             return None
         shape = self._shapes.get(found[0])
@@ -100,7 +98,7 @@ class PlanCache:
         """The unique key by which a statement names its rows, and the values; None if that is not known here."""
         if not self._has_unique_keys or len(text) > LONGEST_TEXT:
             return None
-        found = lately(text) if parameters is None else _remembered(text)
+        found = fingerprint(text)
         shape = None if found is None else self._shapes.get(found[0])
         if found is None or shape is None or shape.unique is None or shape.catalog_version != catalog_version:
             return None
@@ -151,9 +149,6 @@ class PlanCache:
         self._shapes.clear()
         self._plans.clear()
         self._routers.clear()
-
-
-_remembered = lru_cache(CAPACITY)(fingerprint)
 
 
 def _with_shards(key: str, routers: Sequence[RefRouter], parameters: Parameters) -> str:

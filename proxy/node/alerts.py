@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import logging
 
+import msgspec
+
 from duckraft.engine.consensus.coordination.cluster_settings import webhook_url, with_defaults
 from duckraft.engine.gateway.services.cluster import Cluster
 from duckraft.engine.monitoring.alerts.snapshots import decode, encode
@@ -54,7 +56,7 @@ class SharedAlerts:
     def _receive(self, sender: int, message: bytes) -> None:
         try:
             self._watch.adopt(decode(message))
-        except (ValueError, KeyError, TypeError) as error:
+        except (ValueError, msgspec.ValidationError) as error:
             log.warning("invalid alert message from %s: %s", self._links.describe(sender), error)
 
 

@@ -16,7 +16,7 @@ from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.parser.fingerprint import lately
+from duckraft.engine.parser.fingerprint import fingerprint
 from duckraft.engine.parser.names import folded
 from duckraft.engine.postgres.dialect.column_names import column_names
 from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
@@ -38,7 +38,7 @@ def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     """The origins of the columns that a text gives; none if they cannot be told. sql: as DuckDB understands it."""
     gateway = context.gateway
     known = gateway.shared(_origins)
-    key = gateway.catalog.version, (lately(sql) or (sql,))[0]
+    key = gateway.catalog.version, (fingerprint(sql) or (sql,))[0]
     found = None if context.temporaries else known.get(key)
     if found is None:
         found = _resolved(context, sql)

@@ -16,7 +16,7 @@ from duckraft.engine.commands.describe import Described, parameter_count
 from duckraft.engine.errors import NotSupportedError, OperationalError
 from duckraft.engine.executor.translations import has_same_definitions, in_dialect
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.classify import DDL, DML, StatementKind, classify
 from duckraft.engine.parser.declared_types import NUMERIC
 from duckraft.engine.parser.dialect import Dialect
 from duckraft.engine.parser.explain import parse_explain
@@ -56,16 +56,6 @@ if TYPE_CHECKING:
     from duckraft.engine.parser.search_path import SearchPath
     from duckraft.engine.postgres.dialect.translation import Translation
 
-_CHANGES = frozenset(
-    {
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.TRUNCATE,
-        StatementKind.COPY_FROM,
-    }
-)
 _LEAVES_NOTHING = frozenset(
     {
         StatementKind.QUERY,
@@ -75,18 +65,7 @@ _LEAVES_NOTHING = frozenset(
         StatementKind.EMPTY,
     }
 )
-DEFINITIONS = frozenset(
-    {
-        StatementKind.CREATE_TABLE,
-        StatementKind.CREATE_DEFINITION,
-        StatementKind.CREATE_INDEX,
-        StatementKind.CREATE_SEQUENCE,
-        StatementKind.DROP,
-        StatementKind.ALTER,
-        StatementKind.COMMENT,
-        StatementKind.MATERIALIZED,
-    }
-)
+DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
 OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
 """Kinds of statements that no transaction contains, and that give no rows."""
 _MAY_WRITE = re.compile(
@@ -346,7 +325,7 @@ class Preparer:
             return ()
         if prepared.own is not None:
             return prepared.own.describe()
-        if prepared.described is None and prepared.kind in _CHANGES:
+        if prepared.described is None and prepared.kind in DML:
             self.describe(prepared)
         if prepared.described is None:
             return None

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.isolation import Isolation
+from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
 from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
@@ -125,7 +126,7 @@ class ClientState:
 
     def follow(self, sql: str) -> None:
         """A statement about transactions has run: cursors and settings follow savepoints. Raises errors.Error."""
-        if sql.lstrip()[:1].upper() not in ("S", "R"):
+        if first_word(sql) not in ("SAVEPOINT", "RELEASE", "ROLLBACK"):
             return  # BEGIN and COMMIT come often.
         statement = parse_transaction(sql)
         if isinstance(statement, Savepoint):

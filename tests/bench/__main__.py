@@ -45,6 +45,7 @@ from . import (
     shell,
     spread,
     start,
+    statement_path,
     stream,
     subscribe,
     tenants,
@@ -76,6 +77,7 @@ def main() -> None:
 main.add_command(analytics.tpcds)
 main.add_command(exhaustion.exhaustion)
 main.add_command(ingest.ingest)
+main.add_command(statement_path.path_command)
 main.add_command(tenants.tenants_command)
 main.add_command(large.large)
 main.add_command(mirror.mirror)

@@ -20,7 +20,7 @@ from ...catalog.model import Catalog, Table
 from ...errors import Error
 from ...lazy import dataclass
 from ...monitoring.samples import Sample
-from ...parser.classify import StatementKind, classify
+from ...parser.classify import ROW_WRITES, StatementKind, classify
 from ...parser.fingerprint import fingerprint, number_parameters, with_literals
 from ...parser.target import name_of_target
 from ...planner.analysis import TableRef, analyse
@@ -31,15 +31,7 @@ from ...sharding import Interval, OneOf, Predicate, Value
 _SHAPES_MOST = 1024
 _KEYS_MOST = 8
 """Of one statement: the first stand for the others."""
-_CHANGES = frozenset(
-    {
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.COPY_FROM,
-    }
-)
+_CHANGES = ROW_WRITES | {StatementKind.COPY_FROM}
 _READS = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
 
 

@@ -30,7 +30,6 @@ from ...gateway.connections.table_locks import CONCURRENT_DDL
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
-from ...parser.lexer import significant
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...parser.table_lists import restarts_identity
@@ -113,7 +112,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
             for done, group in enumerate(groups):
                 report(done / len(groups))
                 sessions.execute(group, statement.text, parameters).close()
-        return Result((), significant(statement.text)[0].upper)
+        return Result((), statement.verb)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
         return run_fed(context, statement, parameters)
     with _guarded(context, sessions, statement, writes=False):

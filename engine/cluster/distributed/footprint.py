@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from ...catalog.uncommitted import Key
 from ...executor.dml.events import has_steps
 from ...executor.dml.shapes import WriteShapes
-from ...executor.used_tables import DML, nested_writes, reach_of, targets_of
+from ...executor.used_tables import nested_writes, reach_of, targets_of
 from ...lazy import dataclass
-from ...parser.classify import StatementKind
+from ...parser.classify import DML, StatementKind
 from ...parser.names import folded
 from ...parser.statement import Statement
 from .names.named_tables import EXPLAINS, explained, named

@@ -9,9 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...executor.dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
-from ...executor.used_tables import DML
 from ...gateway.columns import described_columns
-from ...parser.classify import StatementKind
+from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb
 from ...parser.explain import parse_explain

@@ -17,9 +17,8 @@ from ...executor.catalog_names import words_of
 from ...executor.dml.changes import has_changes_within
 from ...executor.dml.temporary import is_about_temporary
 from ...parser.advisory import parse_advisory
-from ...parser.classify import StatementKind
+from ...parser.classify import DDL, StatementKind
 from ...parser.explain import parse_explain
-from ...parser.lexer import significant
 from ...parser.literals import selects_literals
 from ...parser.locking import parse_row_locks
 from ...parser.resharding import parse_resharding
@@ -81,18 +80,7 @@ _PLACES: dict[StatementKind, Destination] = {
 }
 """By kind, before one looks closer."""
 
-DEFINITIONS = frozenset(
-    {
-        StatementKind.CREATE_TABLE,
-        StatementKind.CREATE_DEFINITION,
-        StatementKind.CREATE_INDEX,
-        StatementKind.CREATE_SEQUENCE,
-        StatementKind.DROP,
-        StatementKind.ALTER,
-        StatementKind.COMMENT,
-        StatementKind.ACCESS,
-    }
-)
+DEFINITIONS = DDL | {StatementKind.ACCESS}
 """Kinds that change the catalog."""
 
 _ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
@@ -119,7 +107,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
         return Destination.PRIMARY  # Which alone sends to the archive.
     if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
         return Destination.PRIMARY  # A compaction must not read stale rows.
-    if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
+    if place is Destination.HERE or statement.verb == "EXECUTE":
         return Destination.HERE
     match statement.kind:
         case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
@@ -167,11 +155,6 @@ def _of_explain(context: Context, sql: str) -> Destination:
     body = sql[parts.body_start :]
     inner = destination_of(context, Statement(body)) if parts.analyze else Destination.READ
     return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
-
-
-def runs_prepared(sql: str) -> bool:
-    """Whether a statement is EXECUTE: what it runs finds its own place."""
-    return significant(sql)[0].upper == "EXECUTE"
 
 
 def _is_of_this_node(context: Context, statement: Statement) -> bool:

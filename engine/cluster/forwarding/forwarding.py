@@ -60,7 +60,7 @@ from ...storage.rows import HANDED_IN
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from .carried_rows import Source, carried, sources_of
-from .destination import DEFINITIONS, Destination, runs_prepared
+from .destination import DEFINITIONS, Destination
 from .fed_statements import collated_rest, reads_only_here, take_apart
 from .replica_lag import can_read_there, placed
 
@@ -482,7 +482,7 @@ def _check_draws_nothing(context: Context, statement: Statement) -> None:
     """Refuse what would draw from a sequence on this node: the next value is known at the primary alone."""
     if statement.kind in _DRAWS_NOTHING_HERE or not context.names.may_draw(statement.text):
         return
-    if statement.kind is StatementKind.PREPARED and not runs_prepared(statement.text):
+    if statement.kind is StatementKind.PREPARED and statement.verb != "EXECUTE":
         return
     raise NotSupportedError(
         "cannot allocate sequence values in this statement on a replica",

@@ -18,7 +18,7 @@ from ...gateway.connections.beside import KINDS, OUR_OWN
 from ...gateway.connections.table_locks import DdlScope
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...parser.classify import StatementKind
+from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
@@ -26,9 +26,6 @@ from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ...types import Parameters
 
-_MAKING = frozenset(
-    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
-)
 _STAYS = Notice(
     "this statement cannot be rolled back because attached databases are not part of the transaction",
     sqlstate="01000",
@@ -84,7 +81,7 @@ def _is_beside(context: Context, statement: Statement) -> bool:
     """Whether it is about something temporary, or in an attached database."""
     if statement.is_temporary:
         return True
-    if statement.kind not in _MAKING and is_about_temporary(context, statement.text):
+    if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement.text):
         return True
     name = name_of_target(statement.text) or ("",)
     return context.gateway.is_elsewhere(
@@ -99,7 +96,7 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
         run = partial(seeing_own, context, statement.text, run)
     if name.startswith(OUR_OWN):
         return run()
-    kind = statement.object_kind if statement.kind in _MAKING else ""
+    kind = statement.object_kind if statement.kind in CREATE_OBJECT else ""
     is_temporary = statement.is_temporary or is_about_temporary(context, statement.text)
     with connections.transactions.beside.defining(connections.gateway, kind, name):
         result = run()

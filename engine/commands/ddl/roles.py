@@ -35,7 +35,6 @@ from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
 from ...gateway.results.result import Result
 from ...gateway.table_format import check_upgraded
-from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
 from ...storage import duck
@@ -103,7 +102,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     else:
         with all_committed(context):  # Else another's ROLLBACK would undo this, too.
             control.change(changed)
-    verb = significant(statement.text)[0].upper
+    verb = statement.verb
     if isinstance(change, ChangeOwner):
         return Result((), f"ALTER {change.kind}")
     if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):

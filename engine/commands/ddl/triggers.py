@@ -23,7 +23,7 @@ from ...gateway.home import HOME
 from ...gateway.outline import NAME, outline
 from ...gateway.results.result import Result
 from ...parser.bodies import definition_kind
-from ...parser.classify import StatementKind
+from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
 from ...parser.names import check_spelling, name_at
 from ...parser.statement import Statement
@@ -51,9 +51,6 @@ _MADE = f"""
 _KINDS = {"TABLE": RELATION, "VIEW": RELATION, "SEQUENCE": RELATION, "FUNCTION": "MACRO"}
 """Under which the catalog has what statements call otherwise."""
 _BEFORE_TABLES = frozenset({"ON", "INTO", "UPDATE", "FROM", "JOIN", "USING"})
-_REPLACING = frozenset(
-    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
-)
 
 
 def define_trigger(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
@@ -169,7 +166,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     if statement.kind is StatementKind.ALTER:
         kind = "".join(lexeme.upper for lexeme in significant(sql)[1:2])
     elif statement.kind is not StatementKind.DROP:
-        if statement.kind not in _REPLACING or not statement.or_replace:
+        if statement.kind not in CREATE_OBJECT or not statement.or_replace:
             return set()
         kind = definition_kind(sql, kind)
     several = dropped_names(sql) if statement.kind is StatementKind.DROP and kind == "TABLE" else None

@@ -24,7 +24,7 @@ from ...gateway.composed import at_position
 from ...gateway.home import HOME
 from ...gateway.outline import loading
 from ...gateway.results.result import Result
-from ...parser.classify import StatementKind
+from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.constraints import without_foreign_keys
 from ...parser.declared_types import POSTGRESQL
 from ...parser.insert import CopyParts
@@ -53,14 +53,7 @@ _KEY = re.compile(r"/\* duckraft key: (.*?) \*/\n", re.DOTALL)
 _TRIGGER = re.compile(r'^/\* duckraft trigger: (".*") \*/\n', re.MULTILINE)
 _MISSING = ("42P01", "42883")
 """Of errors about a relation or a function that is not there."""
-_MAKING = frozenset(
-    {
-        StatementKind.CREATE_TABLE,
-        StatementKind.CREATE_DEFINITION,
-        StatementKind.CREATE_INDEX,
-        StatementKind.CREATE_SEQUENCE,
-    }
-)
+_MAKING = CREATE_OBJECT | {StatementKind.CREATE_INDEX}
 
 Made = list[tuple[str, tuple[str, ...]]]
 """What was made, in that order: its kind as DROP has it, and its name."""

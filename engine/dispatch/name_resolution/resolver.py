@@ -20,7 +20,7 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind, classify
 from ...parser.dialect import Dialect
 from ...parser.fingerprint import number_parameters
-from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.lexer import Kind, Lexeme, first_word, significant
 from ...parser.names import folded
 from ...parser.references import References, Sort, references
 from ...parser.search_path import MAIN, SearchPath
@@ -43,7 +43,6 @@ _ROWS = re.compile(
 _REMEMBERED = 256
 _LONG = 4096
 _KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
-_PREPARE = re.compile(r"\s*prepare\s", re.IGNORECASE)
 _TAKES_NAMES = re.compile(r"(?:query|query_table|val)\"?\s*\(", re.IGNORECASE)
 _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
 
@@ -116,7 +115,7 @@ class Resolver:
 
     def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
         self._has_names, circumstances = False, self._circumstances()
-        if only_names and _PREPARE.match(sql):
+        if only_names and first_word(sql) == "PREPARE":
             return _Resolved(None, False, circumstances)  # Its text is kept as it is written.
         before = self._with_values(sql)
         text = sql if before is None else before.text
@@ -149,7 +148,7 @@ class Resolver:
 
     def note_prepared(self, sql: str) -> None:
         """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""
-        lexemes = significant(sql) if _PREPARE.match(sql) else []
+        lexemes = significant(sql) if first_word(sql) == "PREPARE" else []
         known = self._context.prepared.get(lexemes[1].identifier.lower()) if len(lexemes) > 3 else None
         if known is not None:
             written = number_parameters(Statement(sql).text[lexemes[3].start :])

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import partial
 
 from ...cache import BoundedCache
 from ...catalog.model import Table
@@ -109,17 +109,16 @@ class WriteShapes:
 
     def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
         """The write that a text is; None if its shape is not known, or it is none that qualifies."""
-        found = self.shape_of(text, has_parameters=parameters is not None)
+        found = self.shape_of(text)
         return None if found is None else found[0].known(parameters, found[1])
 
-    def shape_of(self, text: str, *, has_parameters: bool = True) -> tuple[WriteShape, Sequence[str]] | None:
+    def shape_of(self, text: str) -> tuple[WriteShape, Sequence[str]] | None:
         """The shape of a text and its literals, if it is known."""
         if not self._shapes or len(text) > LONGEST_TEXT or not begins_as_write(text):
             return None
         if text[-1:] == ";":
             text = text[:-1]
-        # A text with parameters comes again as it is; one with literals seldom does.
-        found = _remembered(text) if has_parameters else fingerprint(text)
+        found = fingerprint(text)
         if found is None:
             return None
         version, shape = self._shapes.get(found[0], (0, None))
@@ -229,8 +228,6 @@ class WriteShapes:
         ]
         return is_replayable(without_instants(text), defaults, own_names(self._gateway))
 
-
-_remembered = lru_cache(CAPACITY)(fingerprint)
 
 _MARK = "7305119"
 """Digits by which a literal is found again. The number behind them is that of its slot."""

@@ -17,7 +17,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.definitions import all_texts
 from ...parser.advisory import parse_advisory
 from ...parser.bodies import definition_kind
-from ...parser.classify import StatementKind
+from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.lexer import Kind, significant
 from ...parser.locking import parse_row_locks
 from ...parser.names import folded, object_name
@@ -32,8 +32,7 @@ from ..context import Context
 from ..queries.queries import stream
 
 _QUERIES = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
-_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
-_NATIVE = _CHANGES | {
+_NATIVE = ROW_WRITES | {
     StatementKind.TRUNCATE,
     StatementKind.COPY_FROM,
     StatementKind.ALTER,
@@ -88,7 +87,7 @@ def spelled_out(context: Context, statement: Statement) -> Statement | None:
     """An UPDATE, DELETE or MERGE of a table of the database, with the temporary ones that it reads named in full: no
     shard takes them for its own then. None for every other statement."""
     sql = statement.text
-    if statement.kind not in _CHANGES & _ANALYSED or is_about_temporary(context, sql):
+    if statement.kind not in ROW_WRITES & _ANALYSED or is_about_temporary(context, sql):
         return None
     for one in sorted(references(significant(sql)).names, key=lambda one: -one.start):
         is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
@@ -168,9 +167,9 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         raise unclear()
     if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
         verb = statement.kind.value.upper()
-        if statement.kind in (*_CHANGES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
+        if statement.kind in (*ROW_WRITES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
             note_change(context, sql)
-        if statement.kind not in _CHANGES:
+        if statement.kind not in ROW_WRITES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)
         from ...gateway.participants.statements import run_whole

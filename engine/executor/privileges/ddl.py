@@ -183,7 +183,7 @@ def of_owner(checker: Checker, statement: Statement) -> None:
 
 def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
     """The error for an ALTER, DROP or COMMENT of a kind of object that has no owner, or does not exist here."""
-    verb = significant(statement.text)[0].upper
+    verb = statement.verb
     what = f"{'COMMENT ON' if verb == 'COMMENT' else verb} {kind}"
     try:
         duck.parse(checker.connection, statement.text)

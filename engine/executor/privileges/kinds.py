@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from ...access.principal import Principal
 from ...errors import Error
 from ...parser.classify import StatementKind
-from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...storage import duck
 from . import data, ddl, settings, triggers
@@ -81,7 +80,7 @@ def check_statement(context: Context, principal: Principal, statement: Statement
         return True
     if check is None:
         raise denied(
-            f"permission denied: only superusers can run {significant(statement.text)[0].upper}",
+            f"permission denied: only superusers can run {statement.verb}",
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
     with context.gateway.asking(about_rows=False) as connection:

@@ -22,7 +22,7 @@ from ...catalog.catalogs import MAKER
 from ...errors import Error
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
-from ...parser.classify import StatementKind
+from ...parser.classify import CREATE_OBJECT, ROW_WRITES, StatementKind
 from ...parser.explain import parse_explain
 from ...parser.lexer import Kind, Lexeme, scan, significant
 from ...parser.literal_rows import without_rows
@@ -41,9 +41,6 @@ _HARD_TO_QUOTE = regex(r"\\|--|/\*")
 """Behind an escape or a comment it takes more to tell where a text ends."""
 _DOLLAR_QUOTE = regex(r"\$(?!\d)")
 _COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
-_MAKES = frozenset(
-    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
-)
 _RECORDED = frozenset(
     {
         StatementKind.ADMIN,
@@ -58,14 +55,16 @@ _RECORDED = frozenset(
 )
 """Kinds of which the audit log has a line where a remote user sends them; those about roles and the archive
 it has from everybody."""
-_MAY_REACH_OUT = frozenset(
-    {
-        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY, StatementKind.SHOW_CATALOG),
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
-        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION),
-        *(StatementKind.SETTING, StatementKind.PREPARED),
-    }
-)
+_MAY_REACH_OUT = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.ADVISORY,
+    StatementKind.SHOW_CATALOG,
+    StatementKind.CREATE_TABLE,
+    StatementKind.CREATE_DEFINITION,
+    StatementKind.SETTING,
+    StatementKind.PREPARED,
+}
 """Kinds of which it has one where they use files, secrets and the like."""
 _TOLD_BY_WORDS = frozenset({StatementKind.QUERY, StatementKind.SETTING, StatementKind.PREPARED})
 _INSIDE = "\0inside"
@@ -143,7 +142,7 @@ def may_read_files(context: Context) -> bool:
 def owning(context: Context, statement: Statement) -> Iterator[None]:
     """Whatever the block makes that was not there belongs to the session's user."""
     user = context.client.user or NO_USER
-    if statement.kind not in _MAKES or statement.is_temporary:
+    if statement.kind not in CREATE_OBJECT or statement.is_temporary:
         yield
         return
     before = MAKER.set(user)

@@ -10,7 +10,6 @@ Leaves to others: whether the client may, and whether this node is far enough fo
 
 from __future__ import annotations
 
-import re
 import struct
 import weakref
 from collections.abc import Callable, Hashable, Mapping
@@ -29,9 +28,10 @@ from ...gateway.results.query_start import Always, WantsArrow
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...lazy import dataclass
-from ...parser.fingerprint import LONGEST_TEXT, lately
+from ...parser.fingerprint import fingerprint
 from ...parser.names import folded
 from ...parser.statement import Statement
+from ...parser.text_cache import LONGEST_TEXT
 from ...storage import duck, settings
 from ...transactions.transaction import State
 from ...types import Parameters
@@ -40,7 +40,8 @@ from ..used_tables import lock_queried
 from .cacheable import Reads, reads_of
 from .queries import known_shard
 
-_MAY_BE_QUERY = re.compile(r"(?i)\s*(?:select|with|from|table|values|pivot|unpivot|\(|--|/\*)")
+_QUERY_VERBS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES", "PIVOT", "UNPIVOT", ""})
+"""A query in parentheses has no verb."""
 _PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
 """Types of parameters whose `repr` tells all of a value. Their subclasses need not."""
 _SHAPES = 1024
@@ -72,7 +73,7 @@ def run_cached(
     run: Callable[[], Result],
 ) -> Result:
     """The result of any statement, from the cache if it is there. run: runs it. Raises errors.Error."""
-    if _MAY_BE_QUERY.match(statement.written) is None:
+    if statement.verb not in _QUERY_VERBS:
         return run()
     asked = _asked(context, statement.written, parameters)
     if isinstance(asked, str):
@@ -191,7 +192,7 @@ def _definitions(gateway: Gateway) -> Hashable | None:
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     gateway = context.gateway
     known, catalog, has_foreign = gateway.shared(_Known).reads, gateway.catalog, gateway.has_foreign_functions
-    shape = lately(sql)
+    shape = fingerprint(sql)
     key = catalog.version, has_foreign, sql if shape is None else shape[0]
     reads = known.get(key)
     if reads is None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from duckraft.engine.parser.lexer import Kind, matching_parenthesis, scan, significant
+from duckraft.engine.parser.lexer import Kind, first_word, matching_parenthesis, scan, significant
 from duckraft.engine.parser.split import split_script
 
 _BLANKS = "\t\n\v\f\r \xa0\u202f\u205f\u2060\u3000\ufeff" + "".join(map(chr, range(0x2000, 0x200C)))
@@ -131,3 +131,18 @@ def test_parentheses_are_matched_outside_of_quotes_and_comments() -> None:
 def test_a_string_stands_for_its_text(literal: str, expected: str | None) -> None:
     (lexeme,) = scan(literal)
     assert lexeme.string == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "word"),
+    [
+        ("commit;", "COMMIT"),
+        ("; /* a /* b */ */ -- c\n\ufeffdrop/**/x", "DROP"),
+        ("set_1 x", "SET_1"),
+        ("(from t)", ""),
+        ("e'x'", ""),
+        ("", ""),
+    ],
+)
+def test_the_first_word_is_that_of_the_statement(text, word):
+    assert first_word(text) == word

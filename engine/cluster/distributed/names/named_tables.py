@@ -13,7 +13,7 @@ from ....gateway.fixed_names import query_of_view
 from ....gateway.listing import listing_sql
 from ....gateway.shards.binding import ROWS_PREFIX
 from ....parser.bodies import expanded_call, qualified, view_query
-from ....parser.classify import StatementKind
+from ....parser.classify import ROW_WRITES, StatementKind
 from ....parser.clauses import parse_create_table
 from ....parser.copy_to import parse_copy_to
 from ....parser.explain import parse_explain
@@ -27,10 +27,7 @@ from ....parser.statement import Statement
 from ....parser.table_lists import dropped_names, truncated_names
 from ....parser.target import name_of_target
 
-_CHANGES_ROWS = frozenset(
-    {StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE}
-)
-_HAS_TARGET = _CHANGES_ROWS | {
+_HAS_TARGET = ROW_WRITES | {
     StatementKind.COPY_FROM,
     StatementKind.ALTER,
     StatementKind.CREATE_INDEX,
@@ -201,7 +198,7 @@ def _query_in(context: Context, statement: Statement) -> str:
             )
         case StatementKind.CREATE_DEFINITION if statement.object_kind == "TYPE":
             return statement.text
-        case kind if kind in _CHANGES_ROWS:
+        case kind if kind in ROW_WRITES:
             return statement.text
         case _:
             return ""

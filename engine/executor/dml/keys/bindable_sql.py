@@ -7,22 +7,11 @@ its empty stand-in becomes the target.
 from __future__ import annotations
 
 from ....gateway.shards.stub_tables import empty_table
-from ....parser.classify import StatementKind
+from ....parser.classify import DML, StatementKind
 from ....parser.dml import without_schema
 from ....parser.names import folded
 from ....parser.target import find_target
 from ...context import Context
-
-_WRITES = frozenset(
-    {
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.TRUNCATE,
-        StatementKind.COPY_FROM,
-    }
-)
 
 
 def bindable(context: Context, sql: str, kind: StatementKind) -> str:
@@ -33,7 +22,7 @@ def bindable(context: Context, sql: str, kind: StatementKind) -> str:
 
         if (resolved := as_bindable(gateway, sql)) != sql:
             return resolved
-    if kind in _WRITES and gateway.catalog.grouped and (target := find_target(sql)) is not None:
+    if kind in DML and gateway.catalog.grouped and (target := find_target(sql)) is not None:
         name, start, end = target
         is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
         if not is_hidden and (grouped := gateway.find_grouped(name)) is not None:

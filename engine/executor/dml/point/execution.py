@@ -18,7 +18,7 @@ from ....gateway.connections.table_locks import Uses
 from ....gateway.results.query_start import Always
 from ....gateway.results.result import Result
 from ....monitoring.recorder import recording
-from ....parser.fingerprint import lately, literal_value
+from ....parser.fingerprint import fingerprint, literal_value
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.tier import Tier
@@ -61,7 +61,7 @@ _Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
 
 def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a statement; None if it is left to DuckDB. Raises errors.Error."""
-    if (found := lately(sql)) is None:
+    if (found := fingerprint(sql)) is None:
         return None
     catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
     if catalog.pending is not None or isinstance(parameters, Mapping):
@@ -94,7 +94,7 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
 
 def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
     """The plan of a text for `try_point`, and the values of its literals, if it has one. Raises errors.Error."""
-    found = lately(sql)
+    found = fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).find(*found)
     if (
         not found
@@ -122,7 +122,7 @@ def try_point(
 
 def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
     """DuckDB has run this statement, so the next of its shape may take the fast path."""
-    if not context.has_own_macros and (found := lately(sql)) is not None:
+    if not context.has_own_macros and (found := fingerprint(sql)) is not None:
         context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
 
 
@@ -134,7 +134,7 @@ def accept_query(context: Context, sql: str) -> None:
 
 def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
     """Run a known INSERT with its serial keys written out, which may make it a point statement; None for any other."""
-    found, transactions = lately(statement.written), context.connections.transactions
+    found, transactions = fingerprint(statement.written), context.connections.transactions
     if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
         return None
     transactions.check_usable()
@@ -147,7 +147,7 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
 
 def path_of(context: Context, sql: str) -> str:
     """For EXPLAIN: what runs a statement when it is repeated, and why. Raises errors.Error."""
-    found = lately(sql.strip())
+    found = fingerprint(sql.strip())
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
     if isinstance(plan, str):
         return f"DuckDB ({plan})"

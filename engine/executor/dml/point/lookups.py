@@ -6,7 +6,7 @@ from typing import Any
 
 from ....catalog.model import Table
 from ....lazy import dataclass
-from ....parser.fingerprint import lately
+from ....parser.fingerprint import fingerprint
 from ....types import Column
 from ...context import Context
 from .plans import PointPlans
@@ -35,7 +35,7 @@ class Lookup:
 
 def find_lookup(context: Context, sql: str) -> Lookup | None:
     """Return the lookup that a query is; None if it is anything else. Raises errors.Error."""
-    version, found = context.gateway.catalog.version, lately(sql)
+    version, found = context.gateway.catalog.version, fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).compile(*found)
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:
         return None

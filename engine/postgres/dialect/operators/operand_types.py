@@ -26,7 +26,7 @@ from ....parser.classify import StatementKind, classify
 from ....parser.clauses import parse_create_table
 from ....parser.declared_types import as_duckdb, column_types
 from ....parser.explain import parse_explain
-from ....parser.fingerprint import lately
+from ....parser.fingerprint import fingerprint
 from ....parser.lexer import significant
 from ....parser.names import name_at
 from ....parser.reader import Reader
@@ -149,7 +149,7 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     """That of a statement whose parameters have these types."""
     if len(sql) > _LONGEST_TEXT or _names_own(context, sql) or _TYPED_BY_STRING.search(sql):
         return Shape(lambda _: None)
-    found = lately(sql)
+    found = fingerprint(sql)
     text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
     numbers = () if found is None else tuple(number_class(one) for one in found[1] if one[0] != "'")
     key = (

@@ -15,7 +15,7 @@ from functools import partial
 from .... import interruption
 from ....errors import ProgrammingError
 from ....executor.context import Context
-from ....parser.classify import StatementKind, classify
+from ....parser.classify import ROW_WRITES, StatementKind, classify
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
 from ..column_names import named
@@ -29,14 +29,18 @@ _ADDITIONS = re.compile(
     r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc", re.IGNORECASE
 )
 """A text without any of these needs no rule in DuckDB's dialect."""
-_KINDS = frozenset(
-    {
-        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE),
-        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
-        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
-        *(StatementKind.ALTER, StatementKind.PREPARED, StatementKind.COPY_TO),
-    }
-)
+_KINDS = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.EXPLAIN,
+    StatementKind.EXPLAIN_ROUTE,
+    StatementKind.CREATE_TABLE,
+    StatementKind.CREATE_DEFINITION,
+    StatementKind.CREATE_INDEX,
+    StatementKind.ALTER,
+    StatementKind.PREPARED,
+    StatementKind.COPY_TO,
+}
 _CAST_TYPES = {
     "JSON": ("JSON", "json"),
     "JSONB": ("JSON", "jsonb"),
