@@ -8,7 +8,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -52,6 +52,26 @@ class Request:
         return Request(self.tables, self.sorts_all, lambda done: self.report((index + done) / count))
 
 
+@dataclass(slots=True)
+class _Turn:
+    """Two merges of one shard would take each other's rows and leave two runs, so a request ends an automatic round.
+
+    lock: is held by the request that compacts the shard. changes: counts their starts and ends, so it is odd meanwhile.
+    """
+
+    lock: CancellableLock
+    changes: int = 0
+
+    @contextmanager
+    def requested(self) -> Iterator[None]:
+        with self.lock:
+            self.changes += 1
+            try:
+                yield
+            finally:
+                self.changes += 1
+
+
 class Compactor:
     """The compaction of one database. It is safe for threads."""
 
@@ -64,6 +84,7 @@ class Compactor:
         self._transactions = transactions
         self._lock = threading.Lock()
         self._stepping = CancellableLock()
+        self._turns: dict[int, _Turn] = {}
         self._closing = threading.Event()
         self._thread: threading.Thread | None = None
         self._changed: set[int] = set()
@@ -102,11 +123,16 @@ class Compactor:
         homes = {home for key in catalog.tables.keys() & request.tables for home in catalog.tables[key].homes}
         for index, number in enumerate(sorted(homes)):
             store, history = self._transactions.stores[number], ShardHistory()
-            store.memtable.flush()
-            if not self._compact(store, history, request.part(index, len(homes))):
+            with self._turn(number).requested():
+                store.memtable.flush()
+                is_done = self._compact(store, history, request.part(index, len(homes)))
+            if not is_done:
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
             reasons += [_refusal(name, error) for name, error in history.refused.items()]
         return reasons
+
+    def _turn(self, number: int) -> _Turn:
+        return self._turns.setdefault(number, _Turn(CancellableLock()))
 
     def _run(self) -> None:
         rest_s = 0.0
@@ -160,6 +186,10 @@ class Compactor:
             is_tiny = table.stored_rows < AUTOMATIC.small_groups
             return not (is_tiny or steps.is_resharded(table.name) or self._closing.is_set())
 
+        turn = self._turn(store.number)
+        changes = turn.changes
+        if request is None and changes % 2:
+            return False
         steps = ShardSteps(self._transactions, store)
         policy = AUTOMATIC if request is None else COMPLETE if request.sorts_all else EAGER
         round_ = Round(store, steps, policy, history)
@@ -177,7 +207,7 @@ class Compactor:
                 min(_SHORTEST_WAIT_S + 2 * waited_s, LONGEST_WAIT_S) if request is None else LONGEST_WAIT_S
             )
             moves = round_.compact(tables, partial(self._wait, limit_s))
-            while (took_s := self._step(moves)) is not None:
+            while (took_s := self._step(moves, lambda: turn.changes == changes)) is not None:
                 if request is None:
                     self._closing.wait(_STEP_REST * took_s)
                 else:
@@ -185,15 +215,16 @@ class Compactor:
         except ShardBusyError:
             self.rounds["yielded"] += 1
             return False
-        self.rounds["done"] += 1
-        return True
+        is_done = turn.changes == changes
+        self.rounds["done" if is_done else "yielded"] += 1
+        return is_done
 
-    def _step(self, moves: Iterator[int]) -> float | None:
-        """Take the next step of a round, and return how long it took; None after the last."""
+    def _step(self, moves: Iterator[int], has_turn: Callable[[], bool]) -> float | None:
+        """Take the next step of a round, and return how long it took; None if the round is over."""
         with self._stepping:
             began_s = time.monotonic()
             try:
-                moved = next(moves, None)
+                moved = next(moves, None) if has_turn() else None
             finally:
                 self.busy_s += (took_s := time.monotonic() - began_s)
             self.moved_rows += moved or 0

@@ -109,6 +109,44 @@ def test_a_change_between_two_steps_is_kept(on_disk, monkeypatch, between):
     assert error_of(session, "INSERT INTO t FROM expected LIMIT 1").sqlstate == "23505"
 
 
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize("is_optimize_first", [True, False])
+def test_an_automatic_round_takes_no_step_once_optimize_has_begun(on_disk, monkeypatch, is_optimize_first):
+    monkeypatch.setattr(service, "PERIOD_S", 600)
+    session, compactor, step, moved = (
+        on_disk.session(),
+        on_disk.gateway.compactor,
+        service.Compactor._step,
+        [],
+    )
+    for sql in (
+        f"{TABLE} SORTED BY (k)",
+        LOAD.format(0, 100),
+        "CHECKPOINT",
+        LOAD.format(100, 200),
+        "CHECKPOINT",
+    ):
+        session.execute(sql)
+
+    def automatic():
+        assert not compactor._visit(0)
+
+    def optimize():
+        session.execute("OPTIMIZE TABLE t")
+
+    def interleaved(*arguments):
+        took_s = step(*arguments)
+        if compactor.moved_rows and not moved:
+            moved.append(compactor.moved_rows)
+            (automatic if is_optimize_first else optimize)()
+        return took_s
+
+    monkeypatch.setattr(service.Compactor, "_step", interleaved)
+    (optimize if is_optimize_first else automatic)()
+    assert is_sorted(session)
+    assert (moved, compactor.moved_rows) == ([50], 200 if is_optimize_first else 250)
+
+
 def test_an_update_of_the_sort_key_moves_its_row_to_the_end(on_disk):
     session = on_disk.session()
     for sql in (f"{TABLE} SORTED BY (k)", LOAD.format(0, 9), "UPDATE t SET k = -1 WHERE id = 3"):
