@@ -11,17 +11,16 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Sequence
-from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from ..catalog.triggers import triggers_of
 from ..errors import ProgrammingError
+from ..executor.dml.insert_batches import as_lists, from_arrow
 from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
 from ..parser.target import name_of_target
 from ..session import Session
-from ..storage.rows import HANDED_IN
-from ..types import Parameters, quote_identifier
+from ..types import Parameters
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -88,13 +87,8 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
     is_short = len(rows) <= _FEW_ROWS and len(rows) * 3 * width < _FEW_CHARACTERS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
     if reader is not None:
-        return [_Statement(f"{head}SELECT * FROM {quote_identifier(HANDED_IN)}", None, reader)]
-    marks = f"({', '.join('?' * width)})"
-    lists = (rows[start : start + _LISTED_ROWS] for start in range(0, len(rows), _LISTED_ROWS))
-    return [
-        _Statement(f"{head}VALUES {', '.join([marks] * len(some))}", list(chain.from_iterable(some)))
-        for some in lists
-    ]
+        return [_Statement(from_arrow(head), None, reader)]
+    return [_Statement(*one) for one in as_lists(head, rows, _LISTED_ROWS)]
 
 
 def _fires_by_statement(session: Any, head: str) -> bool:

@@ -15,14 +15,11 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from duckraft.engine.catalog.model import Table
-from duckraft.engine.gateway.columns import insertable_columns
+from duckraft.engine.executor.dml.insert_batches import InsertTarget, target_of
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.insert import parse_insert
-from duckraft.engine.parser.names import folded
 from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.session import Session
-from duckraft.engine.types import Column, quote_identifier
 
 _BLANK = r"[ \t\r\n]*+"
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
@@ -95,18 +92,10 @@ class Rows:
 
 
 @dataclass(frozen=True, slots=True)
-class Destination:
+class Destination(InsertTarget):
     """Where rows go: a table of the catalog, the columns that are given, and what each takes."""
 
-    table: Table
-    columns: tuple[Column, ...]
     takes: tuple[Takes, ...]
-
-    @property
-    def head(self) -> str:
-        """An INSERT up to its rows, in DuckDB's SQL."""
-        table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
-        return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
 
     def fits(self, values: Sequence[Sequence[Any]]) -> bool:
         """Returns whether these values, by column, can be stored unchanged. Raises DataError as `Bound.fits` does."""
@@ -154,15 +143,10 @@ def destination_of(session: Session, rows: Rows, in_duckdb: Callable[[str], str]
     in_duckdb: gives the text that is run for a statement of the client.
     """
     parts = parse_insert(in_duckdb(f"{rows.head}({', '.join(['NULL'] * len(rows.values))})"))
-    context = session.context
-    table = None if parts is None else context.gateway.find_table(parts.name)
-    if parts is None or table is None or table.name.lower() in context.temporaries:
+    target = None if parts is None else target_of(session.context, parts)
+    if target is None or target.table.is_distributed or len(target.columns) != len(rows.values):
         return None
-    known = {folded(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
-    names = [folded(name) for name in parts.columns or known]
-    if not len(names) == len(known.keys() & names) == len(rows.values):
-        return None
-    columns = tuple(known[name] for name in names)
+    columns = target.columns
     if not all(columns[at].type.startswith("TIMESTAMP") for at in rows.clocks):
         return None
     takes: list[Takes] = []
@@ -171,4 +155,4 @@ def destination_of(session: Session, rows: Rows, in_duckdb: Callable[[str], str]
         if found is None or not casts.issubset(found.casts):
             return None
         takes.append(found)
-    return Destination(table, columns, tuple(takes))
+    return Destination(target.table, columns, tuple(takes))

@@ -19,8 +19,7 @@ from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.postgres.pg_catalog.types import duckdb_type, pg_type
 from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.postgres.value_checks import written
-from duckraft.engine.storage.rows import HANDED_IN
-from duckraft.engine.types import Parameters, quote_identifier
+from duckraft.engine.types import Parameters
 
 from .inserted_rows import Destination, Rows, Takes, destination_of, rows_in
 
@@ -49,8 +48,6 @@ class LongInsert(Statement):
 
     def run(self, parameters: Parameters = None) -> Result:
         """Insert the rows, into the table as it is now."""
-        import pyarrow as pa
-
         given = () if parameters is None or isinstance(parameters, Mapping) else parameters
         into = destination_of(self._state.session, self._rows, self._in_duckdb)
         if into is None:
@@ -58,13 +55,8 @@ class LongInsert(Statement):
         values = [[_value(text, given) for text in column] for column in self._rows.values]
         if not into.fits(values) or not all(map(_are_certain, into.takes, self._rows.values, values)):
             return self._run_as_sql(given)
-        texts = [
-            pa.array([None if one is None else str(one) for one in column], pa.string()) for column in values
-        ]
-        rows = pa.table(texts, names=[f"c{at}" for at in range(len(texts))]).to_reader()
-        sources = ["now()" if at in self._rows.clocks else f"c{at}" for at in range(len(texts))]
-        casts = ", ".join(f"CAST({sources[at]} AS {column.type})" for at, column in enumerate(into.columns))
-        text = f"{into.head} SELECT {casts} FROM {quote_identifier(HANDED_IN)}"
+        rows = into.text_rows([[[None if one is None else str(one) for one in column] for column in values]])
+        text = into.from_texts("now()" if at in self._rows.clocks else f"c{at}" for at in range(len(values)))
         return self._state.session.execute(text, rows=rows, written=self._sql)
 
     def _run_as_sql(self, values: Sequence[Any]) -> Result:

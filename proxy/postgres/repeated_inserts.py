@@ -8,11 +8,11 @@ Leaves to others: the transaction that they are in, and answering (`backend.py`)
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import chain, count
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
 from duckraft.engine.executor.dml.events import TableTriggers
+from duckraft.engine.executor.dml.insert_batches import as_lists
 from duckraft.engine.executor.dml.round_robin import MOST_ROWS
 
 from . import messages, writer
@@ -61,7 +61,8 @@ def insert_ahead(
     session = state.session
     session.execute(f"SAVEPOINT {_SAVEPOINT}")
     try:
-        _insert(state, prepared, into, rows)
+        for sql, parameters in as_lists(into.head, rows, MOST_ROWS):
+            session.execute(sql, parameters, written=prepared.sql)
     except (DataError, IntegrityError):
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
         prepared.may_repeat = False
@@ -112,12 +113,3 @@ def _fit(into: Destination, values: Sequence[Any]) -> bool:
     return len(values) == len(into.takes) and all(
         value is None or type(value) in takes.kinds for takes, value in zip(into.takes, values, strict=True)
     )
-
-
-def _insert(state: ClientState, prepared: Prepared, into: Destination, rows: Sequence[Sequence[Any]]) -> None:
-    numbers = count(1)
-    marks = (", ".join(f"${next(numbers)}" for _ in into.columns) for _ in range(MOST_ROWS))
-    text = f"{into.head} VALUES ({'), ('.join(marks)})"
-    for start in range(0, len(rows), MOST_ROWS):
-        values = list(chain.from_iterable(rows[start : start + MOST_ROWS]))
-        state.session.execute(text, values, written=prepared.sql)

@@ -1,0 +1,77 @@
+"""This module turns many rows into few INSERT statements, which DuckDB need not parse row by row.
+
+The rows come from `executemany`, from pipelined messages of PostgreSQL's protocol, or from a long VALUES list. Each
+source decides whether its values mean the same in a batch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from typing import TYPE_CHECKING, Any
+
+from ...catalog.model import Table
+from ...gateway.columns import insertable_columns
+from ...lazy import dataclass
+from ...parser.insert import InsertParts
+from ...parser.names import folded
+from ...storage.rows import HANDED_IN
+from ...types import Column, quote_identifier
+from ..context import Context
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+
+@dataclass(frozen=True, slots=True)
+class InsertTarget:
+    """These are a table of the catalog, and the columns that an INSERT gives values for."""
+
+    table: Table
+    columns: tuple[Column, ...]
+
+    @property
+    def head(self) -> str:
+        """The INSERT up to its rows."""
+        table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
+        return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
+
+    def from_texts(self, sources: Iterable[str]) -> str:
+        """Return the INSERT that loads `text_rows`. sources: an expression over c0, c1, … for each column."""
+        casts = (f"CAST({source} AS {one.type})" for source, one in zip(sources, self.columns, strict=True))
+        return from_arrow(self.head, ", ".join(casts))
+
+    def text_rows(self, batches: Iterable[Iterable[Sequence[str | None]]]) -> pa.RecordBatchReader:
+        """Return a stream of these batches, each of which is given as columns."""
+        import pyarrow as pa
+
+        schema = pa.schema([(f"c{at}", pa.string()) for at in range(len(self.columns))])
+        arrays = ([pa.array(column, pa.string()) for column in batch] for batch in batches)
+        return pa.RecordBatchReader.from_batches(
+            schema, (pa.record_batch(one, schema=schema) for one in arrays)
+        )
+
+
+def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
+    """Return the target of an INSERT, or None if a temporary table may be meant or DuckDB has an error to raise."""
+    table = context.gateway.find_placed(parts.name)
+    if table is None or folded(table.name) in context.temporaries:
+        return None
+    known = {folded(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
+    names = [folded(name) for name in parts.columns or known]
+    if len(known.keys() & names) != len(names):
+        return None
+    return InsertTarget(table, tuple(known[name] for name in names))
+
+
+def from_arrow(head: str, values: str = "*") -> str:
+    """Return the INSERT that loads the Arrow rows which are passed with it."""
+    return f"{head} SELECT {values} FROM {quote_identifier(HANDED_IN)}"
+
+
+def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tuple[str, list[Any]]]:
+    """Yield INSERTs of up to `size` rows with their parameters. All but the last have the same text."""
+    for start in range(0, len(rows), size):
+        some = rows[start : start + size]
+        marks = f"({', '.join('?' * len(some[0]))})"
+        yield f"{head} VALUES {', '.join([marks] * len(some))}", list(chain.from_iterable(some))
