@@ -18,7 +18,10 @@ import pytest
 
 ROOT = Path(__file__).parent.parent
 PACKAGES = ("engine", "proxy", "shell")
+PUBLIC = "proxy/public"
+"""This folder is installed as `duckraft` itself."""
 IGNORED = {"__pycache__", "_importroot", "node_modules", "build", "dist"}
+PACKAGES_MAX, PACKAGE_LINES_MAX = 20, 25_000
 LINES_MAX = 600
 FUNCTION_LINES_MAX = 80
 SAYS_NOTHING = {"common", "helper", "helpers", "misc", "util", "utils"}
@@ -195,7 +198,7 @@ def bad_imports(file: File) -> Iterator[str]:
             yield f"{where}: imports {module}; its name is duckraft.{module}"
         if level >= len(file.place.parts):
             yield f"{where}: a relative import that leaves {file.package}"
-        if level == 0 and parts[:2] == ["duckraft", file.package]:
+        if level == 0 and parts[:2] == ["duckraft", file.package] and not file.path.startswith(PUBLIC):
             yield f"{where}: imports {module} from inside {file.package}; a relative import does it"
 
 
@@ -423,13 +426,24 @@ def test_the_import_root_links_to_the_three_packages() -> None:
     found = {path.name: path.readlink().as_posix() if path.is_symlink() else "" for path in folder.iterdir()}
     found.pop("__pycache__", None)
     links = {name: f"../../../{name}" for name in PACKAGES}
-    assert found == {**links, "__init__.py": "", "py.typed": "", "sqltypes.py": ""}
+    assert found == links | {
+        name: f"../../../{PUBLIC}/{name}" for name in ("__init__.py", "py.typed", "sqltypes.py")
+    }
 
 
 def test_every_package_is_typed_and_every_folder_of_sources_is_a_package() -> None:
     assert [name for name in PACKAGES if not (ROOT / name / "py.typed").is_file()] == []
     folders = {(ROOT / file.path).parent for file in SOURCES}
     assert [folder for folder in sorted(folders) if not (folder / "__init__.py").is_file()] == []
+
+
+def test_the_engine_has_few_packages_of_bounded_size_that_introduce_themselves() -> None:
+    packages = list(ROOT.glob("engine/*/__init__.py"))
+    assert len(packages) <= PACKAGES_MAX
+    for package in packages:
+        own = [file for file in SOURCES if file.path.startswith(f"engine/{package.parent.name}/")]
+        assert sum(file.text.count("\n") for file in own) <= PACKAGE_LINES_MAX, package
+        assert re.search(r"(?s)Start with.*It may import", package.read_text()), package
 
 
 def test_imports_never_go_in_a_circle() -> None:

@@ -21,4 +21,7 @@ recovery does the rest when the directory is opened.
   takes all groups to the same time. Because clocks differ, sessions between nodes carry the latest known time
   (`proxy/node/carried_time.py`), so no commit is timestamped before its causes.
 - `RESTORE TABLE` and `VERIFY BACKUP` restore into the scratch directory (`scratch_database.py`).
+
+Start with `archiver.py`.
+It may import `cluster`, `replication` and the layers below.
 """

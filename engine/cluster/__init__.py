@@ -5,4 +5,5 @@
 to forward a statement costs one or two microseconds.
 
 Start with `distributed/coordinator.py`.
+It may import `commands` and the layers below.
 """

@@ -3,4 +3,5 @@
 Each kind of statement has a module or a subpackage, and `dispatch/handlers.py` lists their entry points.
 
 Start with `ddl/definitions.py` or `transactions.py`.
+It may import `executor` and the layers below.
 """

@@ -17,6 +17,9 @@ lazy relations (`further.py`, `members.py`).
 
 The connection, never the session, looks up the DataFrames that a statement names (`variables.py`) and registers them as
 temporary views or tables (`lending.py`). Plans, logs, replicas and privileges therefore need no support for them.
+
+Start with `connection.py`.
+It may import `database.py` and the layers below.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Statement execution: the dispatch table (`dispatch/pipeline.py`) and a handler for each kind of statement.
+"""This package executes queries (`queries/`) and writes (`dml/`), and checks their privileges (`privileges/`).
 
-The statements of a session share its `Context` (`context.py`). The subpackages are layered, from `cluster/partitions/`
-and `cluster/resharding/` at the top to `queries/` at the bottom; pyproject.toml has the order. On a primary, the check
-whether to forward a statement costs one or two microseconds.
+The statements of a session share its `Context`, which also holds its settings (`settings/`), its prepared statements
+and its sessions on other nodes (`remote/`). The other modules make statements wait for admission, DDL and resharding.
+
+Start with `context.py`, then `queries/queries.py` or `dml/changes.py`.
+It may import `admin` and the layers below.
 """

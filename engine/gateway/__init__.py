@@ -8,4 +8,11 @@ The gateway stores nothing on disk, so it cannot disagree with the catalog after
 - `user_catalog.py` wraps DuckDB's catalog functions so that they show the user's tables instead of shards. `outline.py`
   presents the whole schema as one plain DuckDB database, for exports.
 - `fixed_names.py` keeps a session's temporary objects from changing the meaning of views and macros.
+
+The subpackages give sessions access to it: `connections/` and `shards/` to read, `participants/` and `constraints/` to
+write, `results/` to fetch rows, and `admission/` to share the CPU. `services/` has the interfaces of what runs around
+it.
+
+Start with `gateway.py`.
+It may import `monitoring` and the layers below.
 """

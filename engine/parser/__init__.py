@@ -7,4 +7,7 @@ error messages and positions are correct only for the user's own SQL.
 `insert.py` and `dml.py` parse DML, and `fingerprint.py` computes a statement's shape. `nesting.py` rejects SQL on
 which DuckDB would spend minutes without honoring an interrupt. `text_cache.py` caches whatever depends on the SQL
 alone.
+
+Start with `statement.py`.
+It may import no other package.
 """

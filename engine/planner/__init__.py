@@ -29,4 +29,7 @@ by a fragment of the required shards and columns. The other tiers are optimizati
   by a factor of four (`executor/queries/cardinality_feedback.py`), the factor is stored by SQL and by shape, and the
   query is planned again.
 - Caching (`cache.py`). Single-shard routes are cached by statement shape, and complete plans by SQL.
+
+Start with `planner.py`, or `distributed/planner.py` for distributed tables.
+It may import `catalog` and the layers below.
 """

@@ -10,4 +10,7 @@ and one node executes all writes; replication groups remove that limit.
 - `replica.py` assembles these parts and changes roles. `following.py` applies another node's catalog changes.
 - `pacing.py` lets a group's replica pause between replays while no reader is waiting, which cuts its cost for
   single-row writes to a quarter.
+
+Start with `replica.py`.
+It may import `startup.py` and the layers below.
 """

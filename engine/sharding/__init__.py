@@ -7,6 +7,11 @@ only if its meaning in DuckDB's comparison with the key column is certain.
 The hash function is our own (docs/specifications/stable-hash.md). DuckDB's may change between versions, and its
 optimizer counts distinct values with the same hash: on rows partitioned by it, a join of 6 million rows was estimated
 at 474 billion.
+
+`rebalancing/` advises which shards to split or move.
+
+Start with `strategy.py`.
+It may import `parser` and `storage`.
 """
 
 from __future__ import annotations

@@ -11,7 +11,9 @@
   distinguishes a torn tail from corruption. DuckDB's own WAL is disabled, so a commit needs one fsync instead of two. A
   shard file changes only at checkpoints, each of which records the last applied entry in `duckraft.applied`.
 - `operations.py` and `rows.py` encode the contents of an entry: statements with their values, or rows.
-- `interruption.py` cancels running statements and protects work that must not be interrupted. DuckDB forgets an
-  interrupt that arrives before execution starts, so it is repeated every 10 ms until it takes effect.
+- `archive/` stores backups in a directory or on S3.
 - `directory.py` defines the layout of the data directory, and the lock that reserves it for one process.
+
+Start with `duck.py` or `log.py`.
+It may import no other package.
 """

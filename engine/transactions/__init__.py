@@ -20,4 +20,9 @@
 
 One process runs Python on only one CPU, because DuckDB's module loads neither in free-threaded Python nor in
 subinterpreters.
+
+`distributed/` has the protocols across replication groups, and `compaction/` frees deleted rows and sorts tables.
+
+Start with `transactions.py`.
+It may import `planner` and the layers below.
 """

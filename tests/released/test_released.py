@@ -9,11 +9,13 @@ logs.tar.xz        per-shard logs after crashes: see `tests/engine/transactions/
 prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in `home`, and a commit over two groups
                    that `east` has decided and that is still prepared in the WAL of `west`
 indexes.tar.xz     of commit 4ef8a8df, crashed: DuckDB's keys and indexes, and upserts that only the WAL has
+partitions.tar.xz  of commit 4ef8a8df: two pickled partitions, one with its file of rows and one at a server
 """
 
 from __future__ import annotations
 
 import json
+import pickle
 import shutil
 import tarfile
 from decimal import Decimal
@@ -35,6 +37,8 @@ from duckraft.engine.cluster.distributed.transactions.two_phase_commit import se
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
+from duckraft.proxy.client.reach import Reach
+from duckraft.proxy.client.target import Target
 from tests.cluster.processes import Cluster
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.gateway.support import error_of, rows
@@ -186,3 +190,15 @@ def test_upserts_are_replayed_on_duckdbs_indexes_and_survive_a_rewrite(tmp_path:
             ]
             assert error_of(session, "INSERT INTO item VALUES (3, 0)").violated.constraint == "item_id"
             assert error_of(session, "INSERT INTO kind VALUES (3, 'UNO')").sqlstate == "23505"
+
+
+def test_pickled_partitions_are_read(tmp_path, monkeypatch):
+    unpack("partitions", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    in_file, at_server = pickle.loads(Path("partitions/pickled").read_bytes())
+    assert in_file.to_arrow_table().to_pydict() == {"n": [1, 2, 3]}
+    expected = Reach(Target.parse("duckraft://reader@127.0.0.1:5433"))
+    assert [(one.reach, one.address) for one in at_server._roads] == [
+        (expected, "127.0.0.1:5434"),
+        (expected, None),
+    ]

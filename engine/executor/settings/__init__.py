@@ -1,1 +1,1 @@
-"""DuckDB settings that duckraft manages itself, and their effects."""
+"""This package applies DuckDB's settings to a session's connections, and emulates those that cannot reach them."""

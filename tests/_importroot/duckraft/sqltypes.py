@@ -1,13 +1,1 @@
-"""`duckraft.sqltypes`: the types of `duckdb.sqltypes`, the very same objects."""
-
-from typing import Any
-
-from duckraft.engine.storage.client_types import sqltypes as _types
-
-__all__ = list(_types.__all__)
-
-
-def __getattr__(name: str) -> Any:
-    if name in __all__:
-        return getattr(_types, name)
-    raise AttributeError(f"module 'duckraft.sqltypes' has no attribute {name!r}")
+../../../proxy/public/sqltypes.py

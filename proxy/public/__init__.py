@@ -1,0 +1,98 @@
+"""duckraft: DuckDB that scales out and survives failure.
+
+`connect()` is the way in for Python programs, to a database in this process and to one on a server. It is imported on
+first use, so that `import duckraft` costs nothing for a caller that only wants the version. So is what the module
+`duckdb` has, by the same names: `sql()` and the other functions, expressions, classes of errors.
+
+This directory is installed as `duckraft` itself. It lies in `proxy/` because `connect()` also takes URLs.
+"""
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from duckraft.engine.admin.strategies import ConsistentHash as ConsistentHash
+    from duckraft.engine.admin.strategies import Directory as Directory
+    from duckraft.engine.admin.strategies import Evenly as Evenly
+    from duckraft.engine.admin.strategies import Hash as Hash
+    from duckraft.engine.admin.strategies import Range as Range
+    from duckraft.engine.admin.strategies import Reference as Reference
+    from duckraft.engine.dbapi import connect
+    from duckraft.engine.restore import list_backups as list_backups
+    from duckraft.engine.restore import restore as restore
+    from duckraft.engine.version import __version__
+
+__all__ = ["__version__", "connect"]
+
+
+def __getattr__(name: str) -> Any:
+    if name == "__version__":
+        from duckraft.engine.version import __version__
+
+        return __version__
+    if name == "connect":
+        return _connect
+    if name in _DBAPI_NAMES:
+        from duckraft.engine import dbapi
+
+        return getattr(dbapi, name)
+    if name in _RESTORING:
+        from duckraft.engine import restore
+
+        return getattr(restore, name)
+    if name in _STRATEGIES:
+        from duckraft.engine.admin import strategies
+
+        return getattr(strategies, name)
+    # Python asks for a package here before it imports it, and tools ask for all sorts of private names.
+    if name.startswith("_") or name in _PACKAGES:
+        raise AttributeError(f"module 'duckraft' has no attribute {name!r}")
+    from duckraft.engine.dbapi.members import member
+
+    return member(name)
+
+
+def __dir__() -> list[str]:
+    from duckraft.engine.dbapi.members import MEMBERS
+
+    return sorted({*__all__, *_DBAPI_NAMES, *_RESTORING, *_STRATEGIES, *MEMBERS})
+
+
+def _connect(
+    path: Any = None, read_only: bool = False, config: Any = None, *, autocommit: bool = True, **options: Any
+) -> Any:
+    """Open the database in a directory, one in memory if no path is given, or one on a server.
+
+    path: a directory, or a URL such as `duckraft://ada@db.example.org:5433`. The other arguments are those of
+    `duckraft.engine.dbapi.connect`; options: for a database in this process. Raises duckraft.Error.
+    """
+    from duckraft.engine import dbapi
+
+    if path is None:
+        path = options.pop("database", None)
+    if not (isinstance(path, str) and "://" in path):
+        return dbapi.connect(path, read_only, config, autocommit=autocommit, **options)
+    if options:
+        raise dbapi.InterfaceError(
+            f"{', '.join(options)} cannot be set for a database on a server",
+            hint="Put connection options in the URL, such as ?sslmode=verify-full.",
+        )
+    from duckraft.engine.dbapi.connecting import connection_to
+    from duckraft.proxy.client import connect_remote
+
+    return connection_to(connect_remote(path), read_only, config, autocommit=autocommit)
+
+
+_connect.__name__ = _connect.__qualname__ = "connect"
+
+_DBAPI_NAMES = frozenset(
+    {
+        "apilevel", "threadsafety", "paramstyle", "Connection", "Cursor",
+        "Warning", "Error", "InterfaceError", "DatabaseError", "DataError", "OperationalError",
+        "IntegrityError", "InternalError", "ProgrammingError", "NotSupportedError",
+        "BINARY", "DATETIME", "NUMBER", "ROWID", "STRING", "Binary", "Date", "DateFromTicks", "Time", "TimeFromTicks",
+        "Timestamp", "TimestampFromTicks",
+    }
+)  # fmt: skip
+_PACKAGES = frozenset({"engine", "proxy", "shell"})
+_RESTORING = frozenset({"restore", "list_backups"})
+_STRATEGIES = frozenset({"Hash", "ConsistentHash", "Range", "Directory", "Evenly", "Reference"})
