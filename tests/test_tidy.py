@@ -282,7 +282,7 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "schema_statements",
         "temporaries",
     }
-    shows_users |= "pg_catalog" in file.place.parts
+    shows_users |= file.path.startswith(("engine/postgres/pg_catalog/", "engine/postgres/ddl/"))
     if file.package == "engine" and not shows_users:
         yield from file.lines_with(r"(?:FROM|JOIN) (?:duckdb_|pragma_database)\w+\(")
 

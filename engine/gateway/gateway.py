@@ -98,7 +98,6 @@ class Gateway:
         """Where shards are that this process does not have."""
         memory = MemoryBudget(self.sessions.statements)
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
-        self.transactions.scratch = lambda: self.scratch.path
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
@@ -196,6 +195,7 @@ class Gateway:
     def _inform_transactions(self) -> None:
         """Their layer cannot ask the catalog itself."""
         self.transactions.catalog = lambda: self.catalogs.in_force
+        self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
         self.transactions.is_defining = lambda: self.write_lock.is_mine

@@ -36,6 +36,7 @@ from . import (
     overload,
     partitions,
     pgbench,
+    planners,
     point,
     quack,
     reads,
@@ -78,6 +79,7 @@ main.add_command(analytics.tpcds)
 main.add_command(exhaustion.exhaustion)
 main.add_command(ingest.ingest)
 main.add_command(statement_path.path_command)
+main.add_command(planners.planners_command)
 main.add_command(tenants.tenants_command)
 main.add_command(large.large)
 main.add_command(mirror.mirror)

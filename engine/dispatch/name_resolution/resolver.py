@@ -17,7 +17,7 @@ from ...executor.prepared_statements import executed_by
 from ...executor.settings import emulated_settings
 from ...gateway.home import HOME
 from ...lazy import dataclass
-from ...parser.classify import StatementKind, classify
+from ...parser.classify import StatementKind
 from ...parser.dialect import Dialect
 from ...parser.fingerprint import number_parameters
 from ...parser.lexer import Kind, Lexeme, first_word, significant
@@ -243,7 +243,7 @@ def _without_strings(
 
 def _is_ours(lexemes: list[Lexeme]) -> bool:
     """Whether a SHOW is one of duckraft's lists, whatever tables are called."""
-    return classify(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
+    return Statement(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
 
 
 def _is_kept_as_text(lexemes: list[Lexeme], head: Head) -> bool:

@@ -22,5 +22,5 @@ def test_a_point_write_is_not_tokenized_and_another_only_once():
 @pytest.mark.parametrize("before", ["; ", "/* why */ "])
 def test_a_semicolon_or_comment_does_not_hide_the_verb(session, before):
     session.execute("CREATE MATERIALIZED VIEW one AS SELECT 1 AS n")
-    assert error_of(session, f"{before}DROP TABLE one").sqlstate == "42809"
+    assert error_of(session, f"{before}CREATE OR REPLACE TABLE one (n INT)").sqlstate == "42809"
     assert rows(session, f"{before}SHOW lock_timeout") == [("0",)]
