@@ -18,7 +18,7 @@ from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..types import Parameters, quote_identifier, quote_string
 from .sharding import Name, quoted_name
-from .system_tables.lists import LISTS
+from .system_tables.registry import LISTS
 
 PUBLIC = "PUBLIC"
 """The grantee that stands for everybody."""

@@ -14,7 +14,7 @@ from ..gateway.services.sessions import Member
 from ..lazy import dataclass
 from ..threads import start_thread
 from ..transactions.transaction import State
-from .system_tables.lists import LISTS
+from .system_tables.registry import LISTS
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,7 @@ from ..monitoring.alerts.notifications import Callback
 from ..monitoring.alerts.states import AlertEvent
 from ..types import Parameters
 from .activity import Activity
-from .system_tables.lists import LISTS
+from .system_tables.registry import LISTS
 
 RULES_MAX = 500
 """How many rules there may be: all are looked at, again and again."""

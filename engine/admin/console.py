@@ -8,7 +8,7 @@ Leaves to others: which sessions are in it (`proxy`), rights (`access`).
 from __future__ import annotations
 
 from ..errors import ProgrammingError
-from ..gateway.own_settings import READABLE
+from ..gateway.setting_macros import READABLE
 from ..parser.classify import StatementKind, classify
 from ..parser.lexer import Lexeme, significant
 from . import registry

@@ -9,7 +9,7 @@ from ..gateway.services.server import Listener, Pool
 from ..lazy import dataclass
 from ..monitoring.slow_queries import SlowQuery
 from .alerting import Alerting
-from .system_tables.lists import LISTS
+from .system_tables.registry import LISTS
 from .system_tables.statements import statement_row
 
 

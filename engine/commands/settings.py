@@ -11,8 +11,8 @@ from ..executor.queries.queries import stream
 from ..executor.settings import emulated_settings, paths, profiling
 from ..executor.settings.duckdb_settings import apply_setting, parts_of
 from ..gateway import listing
-from ..gateway.own_settings import READABLE, VARIABLE
 from ..gateway.results.result import Result
+from ..gateway.setting_macros import READABLE, VARIABLE
 from ..interruption import undisturbed
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect

@@ -18,8 +18,8 @@ from ..executor.privileges import permission
 from ..executor.queries import queries
 from ..executor.queries.own_rows import seeing_own
 from ..executor.settings import on_commit
-from ..gateway.own_settings import as_written, reading_own
 from ..gateway.results.result import Result
+from ..gateway.setting_macros import as_written, reading_own
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.statement import Statement

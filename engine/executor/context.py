@@ -72,7 +72,7 @@ class Context:
     queries may use besides gather; None for all. has_own_macros: whether the session has made macros that no other
     knows. has_own_state: whether it has made something on its connection to the gateway that another one would lack,
     such as temporary tables. own_settings: those of duckraft's settings that were set, as text. prepared: its prepared
-    statements, by folded name. binding: how fragments reach the merge SQL, as `gateway/own_settings.py` has it.
+    statements, by folded name. binding: how fragments reach the merge SQL, as `gateway/setting_macros.py` has it.
     initial_settings: those that it began with, to which RESET goes back. statement_timeout_s: how long a statement may
     run; None for as long as it takes. default_isolation: of transactions that do not name one. dialect: of the texts
     that its client sends; what its statements get is DuckDB's. limits: what ends its transactions from outside.

@@ -50,7 +50,7 @@ from .views import GatewayViews
 
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
-    from ..access.permissions import Permissions
+    from ..access.permission_cache import Permissions
     from ..consensus.coordination.store import Store
     from ..monitoring.alerts.conditions import AskingSession
     from ..monitoring.alerts.watch import AlertWatch
@@ -379,7 +379,7 @@ class Gateway:
     @cached_property
     def permissions(self) -> Permissions:
         """What was found to be permitted."""
-        from ..access.permissions import Permissions
+        from ..access.permission_cache import Permissions
 
         return Permissions()
 

@@ -3,7 +3,7 @@
 DuckDB exports and copies databases as it finds them attached. What it finds here is what one plain DuckDB would have of
 ours: schemas, types, sequences, tables, macros, views and indexes, and no shards.
 Leaves to others: the rows, and our own clauses (`commands/files/export_database.py`,
-`admin/system_tables/definitions.py`).
+`admin/system_tables/schema_dump.py`).
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from ..types import quote_string
 from . import shown_triggers
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
-from .own_settings import READER, rows_sql
+from .setting_macros import READER, rows_sql
 from .shards import stub_tables
 from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
 from .shown_keys import AFTER_ALL, field_sql

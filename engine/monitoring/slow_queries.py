@@ -5,7 +5,7 @@ log `duckraft.slow_queries` of the process.
 Promises: no statement waits for the file or the log, or fails because of them: a thread writes, and what it cannot keep
 up with, or a full disk does not take, is counted as lost. What each part of a query over several shards has cost is
 measured once one like it was slow: to measure all would cost some percent.
-Leaves to others: how long a statement took (`monitor.py`), settings (`gateway/own_settings.py`).
+Leaves to others: how long a statement took (`monitor.py`), settings (`gateway/setting_macros.py`).
 """
 
 from __future__ import annotations

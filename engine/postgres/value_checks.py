@@ -24,6 +24,7 @@ from ..lazy import dataclass
 from ..parser.classify import StatementKind, classify
 from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of, numeric_for
 from ..parser.dml import parse_change
+from ..parser.edits import Edit, edited
 from ..parser.explain import parse_explain
 from ..parser.insert import InsertParts, parse_insert
 from ..parser.lexer import Kind, Lexeme, significant
@@ -34,7 +35,6 @@ from ..storage import duck
 from ..types import Column, quote_identifier, quote_string
 from .client import ClientSession, PostgresClient
 from .column_bounds import Bound, bound_of, named
-from .dialect.edits import Edit, edited
 
 _REMEMBERED_TEXTS, _LONG = 256, 16_384
 _WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})

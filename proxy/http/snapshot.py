@@ -14,7 +14,7 @@ from heapq import nlargest
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
-from duckraft.engine.admin.system_tables.lists import LISTS
+from duckraft.engine.admin.system_tables.registry import LISTS
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
 from duckraft.engine.lazy import dataclass

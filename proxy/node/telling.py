@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.system_tables.cluster_wide import OF_A_NODE
-from duckraft.engine.admin.system_tables.lists import OF_THIS_NODE
+from duckraft.engine.admin.system_tables.registry import OF_THIS_NODE
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.storage.value_codec import read_value, write_value
 from duckraft.engine.types import Row

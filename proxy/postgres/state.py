@@ -16,13 +16,13 @@ from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
+from duckraft.engine.postgres.client_settings import ROUND_NUMERIC
 from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
 from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters, quote_identifier
 
 from .statements.cursors import Cursors
-from .statements.known_settings import ROUND_NUMERIC
 from .statements.session_settings import Saved, SessionSettings
 from .values import wants_arrow
 from .values.rows import ISO_INTERVAL

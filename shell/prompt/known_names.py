@@ -156,7 +156,7 @@ def read_views(query: Query) -> list[Relation]:
 def system_tables() -> list[Relation]:
     """The tables of the schema `duckraft`."""
     from duckraft.engine.admin import registry
-    from duckraft.engine.admin.system_tables.lists import LISTS
+    from duckraft.engine.admin.system_tables.registry import LISTS
 
     found = []
     for full_name in registry.system_tables():

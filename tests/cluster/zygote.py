@@ -27,7 +27,7 @@ _IMPORTED = (
     "duckraft.proxy.postgres.connection",
     "duckraft.engine.admin.registry",
     "duckraft.engine.postgres.pg_catalog.population",
-    "duckraft.engine.admin.system_tables.lists",
+    "duckraft.engine.admin.system_tables.registry",
     "duckdb",
     "uvloop",
 )

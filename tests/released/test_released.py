@@ -33,7 +33,7 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_PREPARED,
     FORMAT_WITH_TASKS,
 )
-from duckraft.engine.cluster.distributed.transactions.two_phase_commit import settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import settle_group
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session

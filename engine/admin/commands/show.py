@@ -8,7 +8,7 @@ from __future__ import annotations
 from ...access.rights import Right
 from ...parser.classify import BY_NAMES
 from ..command import Command
-from ..system_tables.lists import LISTS, OF_THIS_NODE
+from ..system_tables.registry import LISTS, OF_THIS_NODE
 from ..system_tables.shards import OF_SHARDS
 
 GROUP = "Inspection"

@@ -2,7 +2,7 @@
 
 They are ordinary tables in the gateway's memory, filled anew just before a statement reads them, so that they can be
 filtered, ordered and joined with anything. Functions in their place could not be described before they run.
-Leaves to others: what is in them (`shards.py`, `lists.py`).
+Leaves to others: what is in them (`shards.py`, `registry.py`).
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
 
 
 def _lists() -> dict[str, SystemTable]:
-    from .lists import LISTS  # Late: no other statement needs it.
+    from .registry import LISTS  # Late: no other statement needs it.
 
     return LISTS
 

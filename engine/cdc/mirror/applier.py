@@ -22,7 +22,7 @@ from ...types import quote_identifier
 from .changes import NetChanges
 from .pgoutput import Values
 from .sessions import LocalSession
-from .values import check_fits, converted
+from .type_mapping import check_fits, converted
 
 _ROWS = quote_identifier(HANDED_IN)
 _Texts = Sequence[pa.Array | pa.ChunkedArray]

@@ -22,7 +22,7 @@ from ...types import quote_identifier, quote_string
 from . import source
 from .connection import Connection
 from .sessions import LocalSession
-from .values import check_fits, converted, local_type
+from .type_mapping import check_fits, converted, local_type
 
 _NOT_INDEXABLE = ("[]", "JSON", "INTERVAL")
 _DATABASES = ("temp", "system", HOME)

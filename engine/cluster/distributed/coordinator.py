@@ -49,7 +49,7 @@ from .queries.query_sinks import run_fed
 from .queries.remote_rows import localized, run_listing
 from .remote import attach
 from .routing import can_coordinate, is_fed
-from .transactions import transaction_control, two_phase_commit
+from .transactions import commit_driver, transaction_control
 
 RunHere = Callable[[Statement, Parameters], Result]
 
@@ -158,7 +158,7 @@ def _write(
         ):
             result = run_here(statement, parameters)
             if is_outermost:
-                two_phase_commit.commit_groups(context, sessions, transaction)
+                commit_driver.commit_groups(context, sessions, transaction)
             return result
     finally:
         transactions.is_remote = was_remote

@@ -3,7 +3,7 @@
 A shard is one group. All copies of a reference table are one shard, which is written everywhere and read anywhere.
 Promises: groups are locked in the order of their names. Only a group that has written rows, or locked some on request,
 takes part in two-phase commit. A statement that is one text for one group needs one round trip.
-Leaves to others: the commit (`transactions/two_phase_commit.py`), queries (`queries/remote_rows.py`).
+Leaves to others: the commit (`transactions/commit_driver.py`), queries (`queries/remote_rows.py`).
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...commands.ddl.shape import shape_of
 from ...gateway.connections.reach import sayer
-from ...gateway.own_settings import reading_own
+from ...gateway.setting_macros import reading_own
 from ...parser.clauses import parse_create_table
 from ...types import Parameters, quote_identifier
 

@@ -30,11 +30,11 @@ from ...executor.dml.uploaded_rows import handed_in
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
 from ...executor.remote.primary_session import transaction_lost
-from ...gateway.own_settings import reading_own
 from ...gateway.participants.markers import HANDOVER, REQUEST
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
+from ...gateway.setting_macros import reading_own
 from ...parser.advisory import AdvisoryAction, Scope, parse_advisory
 from ...parser.classify import ADMIN_WORDS, OF_THE_MOMENT, StatementKind
 from ...parser.consistency import Consistency

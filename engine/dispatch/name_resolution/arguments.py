@@ -13,9 +13,9 @@ from ...catalog.model import Definition
 from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...gateway.composed import at_position
+from ...parser.edits import Edit
 from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...parser.references import Reference, References, Sort, in_string, reference_at
-from ...postgres.dialect.edits import Edit
 from ...types import quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})

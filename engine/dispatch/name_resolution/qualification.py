@@ -11,9 +11,9 @@ from collections.abc import Iterator, Sequence
 
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
+from ...parser.edits import Edit
 from ...parser.references import Reference, Sort
 from ...parser.search_path import MAIN, Place, SearchPath
-from ...postgres.dialect.edits import Edit
 from ...types import quote_identifier, quote_string
 from .namespace import Known
 from .targets import Head

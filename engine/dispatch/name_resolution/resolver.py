@@ -19,6 +19,7 @@ from ...gateway.home import HOME
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.dialect import Dialect
+from ...parser.edits import Edit, edited
 from ...parser.fingerprint import number_parameters
 from ...parser.lexer import Kind, Lexeme, first_word, significant
 from ...parser.names import folded
@@ -27,7 +28,6 @@ from ...parser.search_path import MAIN, SearchPath
 from ...parser.show import UNRESERVED_LISTS
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
-from ...postgres.dialect.edits import Edit, edited
 from ...postgres.dialect.translation import Translation, translation_of
 from ...storage import duck
 from ...types import quote_identifier, quote_string

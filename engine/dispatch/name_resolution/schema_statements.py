@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ...gateway.home import HOME
+from ...parser.edits import Edit
 from ...parser.lexer import Lexeme
 from ...parser.search_path import SearchPath
-from ...postgres.dialect.edits import Edit
 from ...types import quote_identifier, quote_string
 from .namespace import Known
 

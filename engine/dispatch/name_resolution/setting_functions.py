@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 
 from ...executor.settings.emulated_settings import Value
 from ...gateway.home import HOME
+from ...parser.edits import Edit, folded_at, text_at
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.search_path import MAIN, SearchPath
-from ...postgres.dialect.edits import Edit, folded_at, text_at
 from ...types import quote_string
 from .qualification import is_usual
 from .schema_statements import searched_sql

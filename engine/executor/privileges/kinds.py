@@ -10,7 +10,7 @@ from ...errors import Error
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...storage import duck
-from . import data, ddl, settings, triggers
+from . import ddl, queries_and_dml, settings, triggers
 from .checker import Checker
 from .refusals import denied
 from .uses import unreadable
@@ -29,19 +29,19 @@ _FREE = frozenset(
 """What everybody may, or who runs it checks."""
 
 _CHECKS: dict[StatementKind, _Check] = {
-    StatementKind.QUERY: data.query,
-    StatementKind.ADVISORY: data.advisory,
-    StatementKind.ROW_LOCKS: data.row_locks,
-    StatementKind.EXPLAIN: data.explain,
-    StatementKind.EXPLAIN_ROUTE: data.explain_route,
-    StatementKind.SHOW_CATALOG: data.show_catalog,
-    StatementKind.INSERT: data.change,
-    StatementKind.UPDATE: data.change,
-    StatementKind.DELETE: data.change,
-    StatementKind.MERGE: data.merge,
-    StatementKind.TRUNCATE: data.truncate,
-    StatementKind.COPY_FROM: data.copy_from,
-    StatementKind.COPY_TO: data.copy_to,
+    StatementKind.QUERY: queries_and_dml.query,
+    StatementKind.ADVISORY: queries_and_dml.advisory,
+    StatementKind.ROW_LOCKS: queries_and_dml.row_locks,
+    StatementKind.EXPLAIN: queries_and_dml.explain,
+    StatementKind.EXPLAIN_ROUTE: queries_and_dml.explain_route,
+    StatementKind.SHOW_CATALOG: queries_and_dml.show_catalog,
+    StatementKind.INSERT: queries_and_dml.change,
+    StatementKind.UPDATE: queries_and_dml.change,
+    StatementKind.DELETE: queries_and_dml.change,
+    StatementKind.MERGE: queries_and_dml.merge,
+    StatementKind.TRUNCATE: queries_and_dml.truncate,
+    StatementKind.COPY_FROM: queries_and_dml.copy_from,
+    StatementKind.COPY_TO: queries_and_dml.copy_to,
     StatementKind.CREATE_TABLE: ddl.create_table,
     StatementKind.CREATE_DEFINITION: ddl.create_definition,
     StatementKind.CREATE_SEQUENCE: ddl.create_sequence,
@@ -50,9 +50,9 @@ _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.ALTER: ddl.of_owner,
     StatementKind.COMMENT: ddl.of_owner,
     StatementKind.SETTING: settings.setting,
-    StatementKind.PREPARED: data.prepared,
+    StatementKind.PREPARED: queries_and_dml.prepared,
     StatementKind.CHECKPOINT: settings.operate,
-    StatementKind.LOCK: data.lock,
+    StatementKind.LOCK: queries_and_dml.lock,
     StatementKind.ADMIN: settings.admin,
 }
 """By kind. What is not here is for superusers: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""

@@ -27,8 +27,8 @@ from ...access.principal import Principal, RolePrincipal
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION, Object
 from ...errors import ProgrammingError
-from ...gateway.own_settings import READER
 from ...gateway.participants.markers import NUMBERED
+from ...gateway.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
 from ...parser.bodies import view_body
 from ...parser.lexer import significant

@@ -3,7 +3,7 @@
 Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
 at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
 Leaves to others: what is sent there, and the commit of what several groups have changed
-(`cluster/distributed/transactions/two_phase_commit.py`).
+(`cluster/distributed/transactions/commit_driver.py`).
 """
 
 from __future__ import annotations

@@ -21,6 +21,7 @@ from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql, written_types
+from ...parser.edits import Edit, in_order
 from ...parser.lexer import Kind
 from ...parser.names import folded, name_at
 from ...parser.reader import Reader
@@ -28,7 +29,6 @@ from ...types import Column, Parameters, quote_identifier, quote_string
 from ..client import PostgresClient, home_of
 from ..column_bounds import Bound, bound_of, named
 from ..dialect.additions.tables import table_named
-from ..dialect.edits import Edit, in_order
 from ..statement import Statement, refuse_parameters
 from .identity_actions import IdentityAction, drop_unused, identity_action, own_sequence
 from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at

@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterable
 from functools import partial
 
+from ...parser.edits import edited
 from ...parser.lexer import significant
 from ..client import PostgresClient
 from ..dialect.differences import table_edits
-from ..dialect.edits import edited
 from ..statement import Statement
 from .alter_table import find_alter_table
 from .create_table import find_create_table

@@ -14,12 +14,12 @@ from ...errors import Notice, NotSupportedError
 from ...gateway.results.result import Result
 from ...parser.classify import classify
 from ...parser.declared_types import DECIMALS, DIGITS, NUMERIC, WrittenType, type_at, typed_columns
+from ...parser.edits import Edit, edited
 from ...parser.names import name_at
 from ...parser.reader import Reader
 from ...types import Parameters
 from ..client import PostgresClient
 from ..dialect.additions.missing_types import STORED_AS_TEXT
-from ..dialect.edits import Edit, edited
 from ..dialect.operands import behind_type
 from ..statement import Statement, refuse_parameters
 

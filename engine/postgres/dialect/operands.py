@@ -5,8 +5,8 @@ Leaves to others: what stands before an operator (`additions/missing_types.py`),
 
 from __future__ import annotations
 
+from ...parser.edits import text_at
 from ...parser.lexer import Kind, Lexeme
-from .edits import text_at
 
 _SIGNS = frozenset({"+", "-", "~", "@"})
 _COMPARISONS = frozenset({"=", "<>", "!=", "<", ">", "<=", ">="})

@@ -12,8 +12,8 @@ from functools import lru_cache
 from ...errors import Error
 from ...lazy import dataclass
 from ...parser.dialect import Dialect
+from ...parser.edits import Edit, in_order
 from . import differences
-from .edits import Edit, in_order
 
 _REMEMBERED_TEXTS = 1024
 _LONG = 16_384

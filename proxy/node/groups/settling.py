@@ -14,8 +14,8 @@ from functools import partial
 
 from duckraft.engine.cluster.distributed.connections.metadata_group import is_primary
 from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
+from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, settle_group
 from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
-from duckraft.engine.cluster.distributed.transactions.two_phase_commit import forget_decisions, settle_group
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context

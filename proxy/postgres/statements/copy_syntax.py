@@ -14,9 +14,9 @@ from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, matching_parenthesis
 from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.client_settings import boolean
 from duckraft.engine.storage.text_files.encoding import codec_of
 
-from .known_settings import boolean
 from .setting import text_of
 
 _USAGE = (

@@ -4,7 +4,8 @@ As in PostgreSQL, what a transaction sets is undone by its ROLLBACK, and what it
 Some of the settings are the engine's own, which keeps them; the time zone is DuckDB's. A custom setting such as
 `app.tenant` is also a variable of the session, from which statements, views and defaults read it.
 Promises: a client is told of each change of a reported setting once (`take_reported`).
-Leaves to others: which values a setting takes (`known_settings.py`), how statements are written (`setting.py`).
+Leaves to others: which values a setting takes (`engine/postgres/client_settings.py`), how statements are written
+(`setting.py`).
 """
 
 from __future__ import annotations
@@ -16,12 +17,12 @@ from typing import TYPE_CHECKING
 from duckraft.engine.access.builtin import LOCAL_SETTINGS
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.postgres.client_settings import KNOWN, invalid
 from duckraft.engine.settings import SESSION_SETTINGS
 from duckraft.engine.storage import duck
 from duckraft.engine.types import quote_identifier, quote_string
 
 from . import search_path
-from .known_settings import KNOWN, invalid
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database

@@ -13,10 +13,10 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, Lexeme
 from duckraft.engine.parser.reader import Reader
+from duckraft.engine.postgres.client_settings import boolean
 from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.types import Column, Parameters
 
-from .known_settings import boolean
 from .setting import get_value, set_value, text_of, unknown_setting
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from duckraft.engine.access.rights import Right
 from duckraft.engine.admin import registry
 from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands import show
-from duckraft.engine.admin.system_tables.lists import LISTS, SystemTable
+from duckraft.engine.admin.system_tables.registry import LISTS, SystemTable
 from duckraft.engine.admin.system_tables.shards import OF_SHARDS
 from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database

@@ -3,7 +3,7 @@
 What a transaction has there is the session's own transaction: on this node, or at the primary. Whatever else the rules
 ask of it (`transactions/distributed/steps.py`) is asked of the primary in a session beside that one, which may do
 everything.
-Leaves to others: the commit (`transactions/two_phase_commit.py`), queries that read both kinds of tables
+Leaves to others: the commit (`transactions/commit_driver.py`), queries that read both kinds of tables
 (`transactions/local_tables.py`).
 """
 

@@ -1,7 +1,7 @@
 """Transaction control for a transaction that is open in groups, including its first statement and its failure.
 
 Promises: savepoints are the same everywhere. A transaction that can only be rolled back keeps no locks anywhere.
-Leaves to others: the commit (`two_phase_commit.py`), what these statements do at home
+Leaves to others: the commit (`commit_driver.py`), what these statements do at home
 (`connections/metadata_group.py`).
 """
 
@@ -34,9 +34,9 @@ from ....transactions.distributed.names import PREFIX, others_of, public_name
 from ....transactions.distributed.steps import HOME
 from ....transactions.transaction import State
 from ..connections.metadata_group import transact_at_home
+from .commit_driver import commit_groups, end_prepared_groups, prepare_groups
 from .consistent_snapshots import hold_snapshot, left_out, settle_moment
 from .local_tables import tables_at_home
-from .two_phase_commit import commit_groups, end_prepared_groups, prepare_groups
 
 if TYPE_CHECKING:
     from ....executor.context import Context

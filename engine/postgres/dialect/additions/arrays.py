@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ..array_literals import array_items, listed
-from ..edits import Edit, commas, folded_at, text_at
 from .forms import is_in_from, unnest_of_several
 
 _AMONG = {

@@ -14,10 +14,10 @@ import re
 from collections.abc import Iterable, Iterator
 
 from ....errors import DataError
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
 from ..array_literals import listed
-from ..edits import Edit, text_at
 from .arrays import items_of
 from .missing_types import is_cast, opening_of, operand_start
 

@@ -26,6 +26,7 @@ from ....errors import NotSupportedError
 from ....executor.last_value import PLACEHOLDER
 from ....gateway.services.databases import MAIN
 from ....lazy import dataclass
+from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.search_path import SearchPath
 from ....types import quote_identifier, quote_string
@@ -40,7 +41,6 @@ from ...pg_catalog.functions import (
 )
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
 from ..column_names import aliases, named
-from ..edits import Edit, commas, edited, folded_at, text_at
 from ..operands import behind_type
 from . import bytea
 from .arrays import arrays, as_list

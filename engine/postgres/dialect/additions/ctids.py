@@ -17,11 +17,11 @@ from ....catalog.model import Table
 from ....errors import NotSupportedError
 from ....executor.context import Context
 from ....lazy import dataclass
+from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
 from ....types import quote_identifier
 from ...pg_catalog.contents import HOME
-from ..edits import Edit, edited, folded_at, text_at
 
 _OFFSETS = 32_767
 """Rows of a page: clients read the number of a page as 32 bits with a sign, and that in it as 16."""

@@ -19,10 +19,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ...pg_catalog.functions import MACROS, TABLE_MACROS
 from ...pg_catalog.layout import SCHEMA
-from ..edits import Edit, commas, folded_at, text_at
 from .words import as_name
 
 NO_COLUMN = "?none?"

@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterator
 
 from ....catalog.model import Table
 from ....lazy import dataclass
+from ....parser.edits import Edit, edited
 from ....parser.lexer import Kind
 from ....parser.names import folded, name_at
 from ....parser.reader import Reader
 from ....types import quote_identifier
 from ..column_names import select_items
-from ..edits import Edit, edited
 from ..operands import is_column
 from .forms import alias_behind
 

@@ -17,11 +17,11 @@ from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.column_sequences import column_sequences
 from ....parser.dml import Action, parse_change
+from ....parser.edits import Edit, edited
 from ....parser.insert import InsertParts, parse_conflict, parse_insert
 from ....parser.lexer import significant
 from ....parser.names import folded
 from ....parser.reader import Piece, Reader
-from ..edits import Edit, edited
 from .tables import table_named
 
 _SETS_DEFAULT = r'(?:^|,)\s*"?{}"?\s*=\s*default\b'

@@ -6,11 +6,11 @@ from collections.abc import Callable, Generator, Iterator
 
 from ....access.builtin import SEQUENCE_FUNCTIONS
 from ....parser.declared_types import numeric_for, type_at
+from ....parser.edits import Edit, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme
 from ....types import quote_string
 from ...pg_catalog.functions import MACROS
 from ...pg_catalog.layout import SCHEMA
-from ..edits import Edit, folded_at, text_at
 from .arrays import items_of
 
 _LOOKED_UP_TYPES = {

@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterator
 
 from ....errors import NotSupportedError
 from ....lazy import dataclass
+from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
 from ..column_names import behind_call
-from ..edits import Edit, commas, folded_at, text_at
 from .forms import alias_behind, is_in_from
 from .templates import AT_RUN_TIME, to_read, to_write
 from .zones import ZONE, abbreviating

@@ -13,10 +13,10 @@ from ....access.builtin import SEQUENCE_FUNCTIONS
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....gateway.column_sequences import column_sequences
+from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Lexeme, matching_parenthesis, significant
 from ....parser.names import folded, name_at
 from ....types import quote_identifier, quote_string
-from ..edits import Edit, edited, folded_at, text_at
 from .tables import table_named
 
 

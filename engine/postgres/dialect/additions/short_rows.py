@@ -15,6 +15,7 @@ from ....commands.describe import describe, parameter_count
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
+from ....parser.edits import Edit, edited
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, read_lexemes, significant
 from ....parser.names import name_at
@@ -23,7 +24,6 @@ from ....parser.target import name_of_target
 from ....storage import duck
 from ....types import quote_identifier
 from ..column_names import select_items
-from ..edits import Edit, edited
 from .tables import table_named
 
 _PART = r'(?>"(?:[^"]|"")+"|\w+)'

@@ -11,8 +11,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
-from ..edits import Edit, commas, folded_at, text_at
 
 _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(?P<group>\((?!\?))", re.DOTALL)
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from functools import cache
 
+from ....parser.edits import Edit, edited, text_at
 from ....parser.lexer import significant
 from ....parser.names import name_at
 from ....types import INTEGER_TYPES
 from ...pg_catalog.contents import DATABASE
 from ...pg_catalog.layout import INFORMATION, builtin_types
 from ...pg_catalog.types import pg_type
-from ..edits import Edit, edited, text_at
 from .forms import alias_behind
 
 _TYPES = (

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from ....parser.edits import Edit, folded_at, text_at
 from ....parser.lexer import Lexeme
-from ..edits import Edit, folded_at, text_at
 
 ZONED = re.compile(r"('\d{4,}-\d\d-\d\d[ T]\d\d:\d\d(?::\d\d(?:\.\d+)?)?) +((?:Z|[+-]\d\d(?::?\d\d)?)')")
 _KINDS = frozenset({"timestamptz", "timestamp"})

@@ -6,9 +6,9 @@ from ....catalog.model import Table
 from ....commands.ddl.foreign_keys import keys_to
 from ....executor.context import Context
 from ....gateway.shards.definitions import children_of
+from ....parser.edits import Edit, edited
 from ....parser.words import Words
 from ....types import quote_identifier
-from ..edits import Edit, edited
 from .tables import table_named
 
 

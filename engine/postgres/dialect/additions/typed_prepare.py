@@ -6,8 +6,8 @@ PREPARE add AS INSERT INTO t VALUES (CAST($1 AS int), CAST($2 AS bytea))
 
 from __future__ import annotations
 
+from ....parser.edits import Edit, commas, edited, text_at
 from ....parser.lexer import Kind, matching_parenthesis, significant
-from ..edits import Edit, commas, edited, text_at
 
 
 def with_casts(sql: str) -> str:

@@ -21,12 +21,12 @@ from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
 from ....gateway.gateway import Gateway
+from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
 from ...pg_catalog.contents import HOME
 from ..column_names import select_items
-from ..edits import Edit, commas, edited, folded_at, text_at
 from . import bytea, time_offsets
 from .arrays import arrays, as_list, items_of
 

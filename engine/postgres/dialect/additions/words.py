@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
 from ....types import quote_identifier
-from ..edits import Edit, text_at
 
 WORDS = frozenset(
     {

@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterator
 
 from ....parser.classify import StatementKind, classify
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import matching_parenthesis
 from ....parser.reader import Reader
 from ..additions.words import WORDS
-from ..edits import Edit, text_at
 from .calls import CALLS
 from .casts import cast
 from .names import names, quoted, star

@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from ....errors import DataError, NotSupportedError
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ....types import quote_string
-from ..edits import Edit, text_at
 from ..operands import arguments, closing
 from .patterns import groups_of, part, text_of
 from .statement import Rule, Statement

@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterator
 
 from ....errors import DataError
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
 from ....types import quote_string
 from ..additions.missing_types import is_cast, operand_start
-from ..edits import Edit, text_at
 from ..operands import behind_type, closing, is_column
 from .patterns import text_of
 from .statement import Statement

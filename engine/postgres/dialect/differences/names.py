@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ....parser.classify import StatementKind
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
 from ..additions.words import WORDS, as_name, names_among_words
 from ..column_names import named, select_items
-from ..edits import Edit, text_at
 from .statement import Statement
 
 _MOMENTS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP"})

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ....parser.classify import StatementKind
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ..additions.forms import is_in_from
-from ..edits import Edit, text_at
 from ..operands import behind_type, closing, is_column
 from .statement import Statement
 

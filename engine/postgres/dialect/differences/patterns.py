@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator
 
 from ....errors import DataError, NotSupportedError
+from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
 from ....types import quote_string
-from ..edits import Edit, text_at
 from ..operands import behind_operand
 from .statement import Statement
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from ....parser.classify import StatementKind
+from ....parser.edits import Edit, edited
 from ....parser.lexer import Lexeme, significant
-from ..edits import Edit, edited
 
 Rule = Callable[["Statement", int], Iterable[Edit]]
 """Takes a statement and the index of a lexeme, and gives what is to be changed because of that."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.admin.system_tables.cluster_wide import OF_A_NODE
-from duckraft.engine.admin.system_tables.lists import OF_THIS_NODE
+from duckraft.engine.admin.system_tables.registry import OF_THIS_NODE
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from duckraft.engine.admin.system_tables.lists import OF_THIS_NODE
+from duckraft.engine.admin.system_tables.registry import OF_THIS_NODE
 from duckraft.engine.catalog.alert_rules import AlertRule
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.database import Database

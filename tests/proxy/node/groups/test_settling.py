@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from duckraft.engine.cluster.distributed.connections import step_requests
-from duckraft.engine.cluster.distributed.transactions import two_phase_commit
+from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.groups import settling
 from tests.engine.cluster.distributed.bank import bank, transfer
@@ -20,7 +20,7 @@ def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest
         raise OperationalError("there is no primary", sqlstate="57P03")
 
     monkeypatch.setattr(settling, "INTERVAL_S", 0.01)
-    monkeypatch.setattr(settling, "settle_group", partial(two_phase_commit.settle_group, older_than_s=0))
+    monkeypatch.setattr(settling, "settle_group", partial(commit_driver.settle_group, older_than_s=0))
     with bank() as home:
         session = home.session()
         with monkeypatch.context() as patched:

@@ -12,7 +12,7 @@ import pytest
 from duckraft.engine.catalog.catalogs import Catalogs
 from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
-from duckraft.engine.cluster.distributed.transactions.two_phase_commit import settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import settle_group
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.executor.remote.group_sessions import GroupSessions, sessions_of

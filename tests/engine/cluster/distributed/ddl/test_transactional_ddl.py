@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions import two_phase_commit
+from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
@@ -111,7 +111,7 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
     monkeypatch: pytest.MonkeyPatch,
     is_decided: bool,
 ) -> None:
-    before, ask = seen(session, groups), two_phase_commit._ask
+    before, ask = seen(session, groups), commit_driver._ask
 
     def dying(context, sessions, wanted):
         if isinstance(wanted, End if is_decided else Commit):
@@ -121,12 +121,12 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
     run(session, "BEGIN", *CHANGES[:6])
     after = seen(session, groups)
     with monkeypatch.context() as patch:
-        patch.setattr(two_phase_commit, "_ask", dying)
+        patch.setattr(commit_driver, "_ask", dying)
         with pytest.raises(KeyboardInterrupt):
             session.execute("COMMIT")
     other = home.session()
     assert [
-        two_phase_commit.settle_group(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
+        commit_driver.settle_group(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
     ] == [1] * 3
     assert seen(other, groups) == (after if is_decided else before)
 

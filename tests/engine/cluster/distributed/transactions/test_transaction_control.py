@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions import two_phase_commit
+from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
 from duckraft.engine.executor.remote.group_sessions import sessions_of
@@ -90,7 +90,7 @@ def test_a_key_that_is_checked_by_commit_undoes_the_groups(bank: Database) -> No
 def test_what_a_coordinator_has_left_here_is_settled(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int, is_committed: bool
 ) -> None:
-    asking, asked = two_phase_commit._ask, []
+    asking, asked = commit_driver._ask, []
 
     def and_then_goes(context, sessions, wanted):
         answer = asking(context, sessions, wanted)
@@ -100,18 +100,16 @@ def test_what_a_coordinator_has_left_here_is_settled(
         return answer
 
     with monkeypatch.context() as patched, bank.session() as gone:
-        patched.setattr(two_phase_commit, "_ask", and_then_goes)
+        patched.setattr(commit_driver, "_ask", and_then_goes)
         with pytest.raises(Gone):
             transfer(gone, "till", "e")
     session, expected = bank.session(), (90, 110, 100) if is_committed else (100, 100, 100)
     sessions = sessions_of(session.context)
-    two_phase_commit.forget_decisions(
-        sessions, GROUPS, two_phase_commit.forget_decisions(sessions, GROUPS, {})
-    )
+    commit_driver.forget_decisions(sessions, GROUPS, commit_driver.forget_decisions(sessions, GROUPS, {}))
     if steps == 3:  # Else a reader would have finished it.
-        assert two_phase_commit.settle_group(sessions, HOME, older_than_s=0) == 1
+        assert commit_driver.settle_group(sessions, HOME, older_than_s=0) == 1
     assert balances(session) == expected
-    assert two_phase_commit.settle_group(sessions, HOME, older_than_s=0) == (steps == 2)
+    assert commit_driver.settle_group(sessions, HOME, older_than_s=0) == (steps == 2)
     assert balances(session) == expected
     assert not bank.gateway.transactions.active
 
@@ -137,7 +135,7 @@ def prepare(session: Session, name: str, places: str, level: str = "READ COMMITT
 
 def settle(session: Session) -> int:
     sessions = sessions_of(session.context)
-    return sum(two_phase_commit.settle_group(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
+    return sum(commit_driver.settle_group(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
 
 
 @pytest.mark.quick_cases(1)
@@ -168,7 +166,7 @@ def test_a_prepared_transaction_waits_for_its_user(bank: Database, level: str) -
 def test_an_interrupted_prepare_commits_only_if_it_was_complete(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int
 ) -> None:
-    asking, asked = two_phase_commit._ask, []
+    asking, asked = commit_driver._ask, []
 
     def and_then_goes(*arguments):
         asked.append(asking(*arguments))
@@ -176,7 +174,7 @@ def test_an_interrupted_prepare_commits_only_if_it_was_complete(
             raise Gone
 
     with monkeypatch.context() as patched, bank.session() as gone:
-        patched.setattr(two_phase_commit, "_ask", and_then_goes)
+        patched.setattr(commit_driver, "_ask", and_then_goes)
         with pytest.raises(Gone):
             prepare(gone, "x", "till e w")
     session, is_complete = bank.session(), steps == 4

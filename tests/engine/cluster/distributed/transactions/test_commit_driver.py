@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions.two_phase_commit import forget_decisions, settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, settle_group
 from duckraft.engine.database import Database
 from duckraft.engine.errors import (
     Error,

@@ -3,7 +3,8 @@
 Some mean something here, most are only kept and shown again, so that a client finds what it has set. A value that would
 change how PostgreSQL writes or reads something, and that duckraft does not have, is refused: a client that relies on it
 would read wrong values.
-Leaves to others: who has set what (`session_settings.py`), the settings that the engine itself has.
+Leaves to others: who has set what (`proxy/postgres/statements/session_settings.py`), the settings that the engine
+itself has.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from duckraft.engine.errors import NotSupportedError, ProgrammingError
-from duckraft.engine.lazy import dataclass
+from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 
 VERSION = "15.0"
 """The version of PostgreSQL whose protocol and dialect clients may count on."""

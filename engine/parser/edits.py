@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...lazy import dataclass
-from ...parser.lexer import Kind, Lexeme
+from ..lazy import dataclass
+from .lexer import Kind, Lexeme
 
 
 @dataclass(frozen=True, slots=True)
