@@ -13,7 +13,7 @@ def with_verifiers(sql: str) -> str:
     position, before = 0, ""
     for lexeme in significant(sql):
         if before == "PASSWORD" and lexeme.kind is Kind.STRING and lexeme.text.startswith("'"):
-            password = lexeme.text[1:-1].replace("''", "'")
+            password = lexeme.value
             if password and Verifier.parse(password) is None:
                 pieces += [sql[position : lexeme.start], quote_string(str(Verifier.of(password)))]
                 position = lexeme.end

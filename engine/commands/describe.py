@@ -25,7 +25,9 @@ from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
 from ..lazy import dataclass
 from ..parser.advisory import parse_advisory
+from ..parser.brackets import outermost
 from ..parser.classify import ROW_WRITES, StatementKind
+from ..parser.edits import with_parameters_replaced
 from ..parser.explain import parse_explain
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, Lexeme, scan, significant
@@ -211,13 +213,7 @@ def _told_of_prepared(context: Context, lexemes: list[Lexeme]) -> tuple[Column, 
 
 def _with_numbers(sql: str, parameters: Sequence[str]) -> str:
     """The text with a number for each of its parameters, which may have names."""
-    pieces: list[str] = []
-    position = 0
-    for lexeme in scan(sql):
-        if lexeme.kind is Kind.PARAMETER:
-            pieces += [sql[position : lexeme.start], f"${parameters.index(lexeme.text[1:]) + 1}"]
-            position = lexeme.end
-    return "".join(pieces) + sql[position:]
+    return with_parameters_replaced(sql, lambda name: f"${parameters.index(name) + 1}")
 
 
 def _is_number(name: str) -> bool:
@@ -469,15 +465,7 @@ def _null(kind: str | None) -> str:
 
 def _replaced(sql: str, replacement: Callable[[int], str | None]) -> str:
     """The text with parameters replaced; None leaves one alone."""
-    pieces: list[str] = []
-    position = 0
-    for lexeme in scan(sql):
-        if lexeme.kind is Kind.PARAMETER:
-            new = replacement(int(lexeme.text[1:]))
-            if new is not None:
-                pieces += [sql[position : lexeme.start], new]
-                position = lexeme.end
-    return "".join(pieces) + sql[position:]
+    return with_parameters_replaced(sql, lambda name: replacement(int(name)))
 
 
 def _with_casts(sql: str, cast: dict[int, str]) -> str:
@@ -506,11 +494,7 @@ def _columns(
 def _returned(sql: str) -> str | None:
     """A query with the columns of a change's RETURNING; None if it has none."""
     lexemes = significant(sql)
-    depth, at = 0, None
-    for index, lexeme in enumerate(lexemes):
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0) if lexeme.kind is Kind.SYMBOL else 0
-        if depth == 0 and lexeme.upper == "RETURNING":
-            at = index
+    at = max((at for at in outermost(lexemes) if lexemes[at].upper == "RETURNING"), default=None)
     if at is None:
         return None
     return f"SELECT {sql[lexemes[at].end :]} FROM {_target(sql, lexemes)}"
@@ -538,10 +522,8 @@ _BEHIND_TARGET = frozenset(
 
 def _target(sql: str, lexemes: list[Lexeme]) -> str:
     """The name of the table that a change is about, with its alias."""
-    depth = 0
-    for index, lexeme in enumerate(lexemes):
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0) if lexeme.kind is Kind.SYMBOL else 0
-        if depth == 0 and lexeme.upper in _VERBS:
+    for index in outermost(lexemes):
+        if lexemes[index].upper in _VERBS:
             while lexemes[index].upper in _BEFORE_TARGET:
                 index += 1
             found = name_at(lexemes, index)

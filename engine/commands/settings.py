@@ -18,7 +18,7 @@ from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
 from ..parser.isolation import Isolation
-from ..parser.lexer import Kind, Lexeme, first_word, significant
+from ..parser.lexer import Lexeme, first_word, significant
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
@@ -159,7 +159,7 @@ def _value(lexemes: list[Lexeme], name: str, default: str) -> str:
     given = lexemes[1]
     if given.upper == "DEFAULT":
         return default
-    text = given.text[1:-1].replace("''", "'") if given.kind is Kind.STRING else given.identifier
+    text = given.value
     return SESSION_SETTINGS[name].checked(text)
 
 

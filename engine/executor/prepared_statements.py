@@ -237,7 +237,7 @@ def _plain_values(lexemes: list[Lexeme]) -> list[Any] | None:
         if lexeme.kind is Kind.NUMBER and lexeme.text.isdigit() and len(lexeme.text) < _INTEGER_DIGITS:
             values.append(int(lexeme.text))
         elif lexeme.kind is Kind.STRING and lexeme.text[0] == "'":
-            values.append(lexeme.text[1:-1].replace("''", "'"))
+            values.append(lexeme.value)
         elif lexeme.upper == "NULL":
             values.append(None)
         else:

@@ -165,10 +165,8 @@ class GatewayBinder:
         return round(self._estimate.rows)
 
     def _tree(self, sql: str) -> Any:
-        question = "SELECT system.main.json_serialize_sql(?::VARCHAR)"
-        rows = _unless_wrong(lambda: duck.rows(self._ask(), question, [sql]))
-        tree = {"error": True} if rows is None else json.loads(rows[0][0])
-        return None if tree.get("error") else _without_places(tree)
+        tree = _unless_wrong(lambda: duck.syntax_tree(self._ask(), sql))
+        return None if tree is None or tree["error"] else _without_places(tree)
 
     def _first_names(self) -> Mapping[str, str]:
         """The functions that DuckDB has under another name too, and that name."""

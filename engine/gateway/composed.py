@@ -6,11 +6,12 @@ lies in a word of ours; a name that only we know does not show in its message.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from ..errors import Error
 from ..lazy import dataclass
+from ..parser.edits import Edit, in_order
 from ..parser.parameters import parameters_in, position_before_numbering
 from ..storage import duck
 from ..types import Parameters
@@ -107,3 +108,13 @@ def _positions(moved: Callable[[int], int | None]) -> Iterator[None]:
         if error.position is not None:
             error.position = moved(error.position)
         raise
+
+
+def composed_of(text: str, edits: Iterable[Edit]) -> Composed:
+    """Return a statement with these edits, whose errors still point into the original text."""
+    pieces: list[tuple[str, int | None]] = []
+    position = 0
+    for edit in in_order(edits):
+        pieces += [(text[position : edit.start], position), (edit.text, None)]
+        position = edit.end
+    return Composed((*pieces, (text[position:], position)))

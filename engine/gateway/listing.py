@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable
 
 from ..catalog.model import KeyKind, Table
-from ..parser.lexer import Kind, Lexeme, significant
+from ..parser.lexer import Lexeme, significant
 from ..parser.names import name_at
 from ..parser.sequences import at_gateway_sql
 from ..parser.text_cache import by_text
@@ -112,7 +112,7 @@ def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int, fetch: Fetch) ->
     if index + 3 >= len(lexemes) or (lexemes[index + 1].text, lexemes[index + 3].text) != ("(", ")"):
         return None
     name = lexemes[index + 2]
-    bare = name.text[1:-1].replace("''", "'") if name.kind is Kind.STRING else name.identifier
+    bare = name.value
     found = name_at(significant(bare), 0)
     text = _about(gateway, found[0], word, fetch) if found is not None else None
     if text is None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ..catalog.archiving import ArchiveSettings
+from ..parser.edits import Edit, edited
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.setting_values import Values
 from ..settings import SESSION_SETTINGS, Setting
@@ -55,13 +56,12 @@ def reading_own(sql: str) -> str:
     if "current_setting" not in sql.lower():
         return sql
     lexemes = significant(sql)
-    pieces: list[str] = []
-    position = 0
-    for lexeme, opening, name in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
-        if lexeme.upper == "CURRENT_SETTING" and opening.text == "(" and _reads_own(name):
-            pieces += [sql[position : lexeme.start], READER]
-            position = lexeme.end
-    return "".join(pieces) + sql[position:] if pieces else sql
+    calls = (
+        one
+        for one, opening, name in zip(lexemes, lexemes[1:], lexemes[2:], strict=False)
+        if one.upper == "CURRENT_SETTING" and opening.text == "(" and _reads_own(name)
+    )
+    return edited(sql, (Edit(one.start, one.end, READER) for one in calls))
 
 
 def as_written(name: str) -> str:

@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from ..lazy import dataclass
 from ..types import quote_identifier, quote_string
+from .brackets import find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Reader
 from .references import Reference, Sort, references
@@ -41,7 +42,7 @@ def bodies(kind: str, text: str) -> list[Body]:
 def view_body(text: str) -> Body | None:
     """The query of a CREATE VIEW: what stands behind its first AS outside of parentheses."""
     lexemes = significant(text)
-    index = _next_as(lexemes, 0)
+    index = find_word(lexemes, "AS")
     return None if index is None else _body(lexemes, index + 1, len(lexemes), is_query=True)
 
 
@@ -105,7 +106,7 @@ def macro_bodies(text: str) -> list[Body]:
     """What a CREATE MACRO gives, for each of its lists of parameters."""
     lexemes = significant(text)
     found: list[Body] = []
-    index = _next_as(lexemes, 0)
+    index = find_word(lexemes, "AS")
     while index is not None:
         is_query = index + 1 < len(lexemes) and lexemes[index + 1].upper == "TABLE"
         start = index + 1 + is_query
@@ -121,18 +122,6 @@ def _body(lexemes: Sequence[Lexeme], start: int, end: int, *, is_query: bool) ->
     while end > start and lexemes[end - 1].text == ";":
         end -= 1
     return Body(lexemes[start].start, lexemes[end - 1].end, is_query) if start < end else None
-
-
-def _next_as(lexemes: Sequence[Lexeme], start: int) -> int | None:
-    """The index of the next AS outside of parentheses."""
-    depth = 0
-    for index in range(start, len(lexemes)):
-        lexeme = lexemes[index]
-        if lexeme.kind is Kind.SYMBOL:
-            depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-        elif depth == 0 and lexeme.upper == "AS":
-            return index
-    return None
 
 
 def _next_overload(lexemes: list[Lexeme], start: int, *, is_query: bool) -> int | None:

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from .brackets import comma_spans
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .on_commit import cut_on_commit
@@ -257,16 +258,11 @@ class ClauseParser:
         closing = matching_parenthesis(self.lexemes, self.index) if self.current.text == "(" else None
         if closing is None:
             raise self.fail("a list of values in parentheses")
-        found: list[str] = []
-        depth, start = 0, self.current.end
-        for lexeme in self.lexemes[self.index : closing + 1]:
-            symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-            depth += {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}.get(symbol, 0)
-            if (symbol == "," and depth == 1) or lexeme is self.lexemes[closing]:
-                found.append(self.text[start : lexeme.start].strip())
-                start = lexeme.end
+        lexemes = self.lexemes
+        spans = comma_spans(lexemes, self.index + 1, closing)
+        found = [self.text[lexemes[first - 1].end : lexemes[end].start].strip() for first, end in spans]
         self.index = closing + 1
-        if not all(found):
+        if not found or not all(found):
             raise self.fail("a value")
         return tuple(found)
 

@@ -6,10 +6,12 @@ Leaves to others: all other constraints, which DuckDB reads; what the names mean
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from ..errors import InternalError, NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from .brackets import NESTING, outermost
+from .edits import blanked
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
@@ -18,7 +20,6 @@ _OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
 
 _OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 
-_NESTING = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 """What `ON DELETE` and `ON UPDATE` may say."""
 
@@ -79,7 +80,7 @@ def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
     depth = 0
     for lexeme in lexemes:
         symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth += _NESTING.get(symbol, 0)
+        depth += NESTING.get(symbol, 0)
         if symbol == "," and depth == 1:
             items.append([])
         elif not (symbol == "(" and depth == 1):
@@ -239,13 +240,6 @@ def without_timing(text: str) -> str:
     return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
 
 
-def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
-    """A text with blanks in these places, so that all else stays in its place."""
-    for start, end in spans:
-        text = text[:start] + " " * (end - start) + text[end:]
-    return text
-
-
 def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
     """That of a CREATE INDEX, or the target of an ON CONFLICT; None if it has no parenthesis.
 
@@ -309,13 +303,7 @@ def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
 
 def _outermost(item: list[Lexeme]) -> Iterator[int]:
     """The indexes of the lexemes that stand in no parenthesis."""
-    depth = 0
-    for index, lexeme in enumerate(item):
-        symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth -= symbol in (")", "]")
-        if depth == 0 and (index > 0 or is_of_table(item)):
-            yield index
-        depth += symbol in ("(", "[")
+    return (at for at in outermost(item) if at > 0 or is_of_table(item))
 
 
 def _name_before(item: list[Lexeme], index: int) -> tuple[str | None, int]:

@@ -20,6 +20,8 @@ from decimal import Decimal, InvalidOperation
 from ..errors import DataError, NotSupportedError
 from ..lazy import dataclass
 from ..types import Column
+from .brackets import arguments
+from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import folded, name_at
 from .reader import Reader
@@ -170,12 +172,7 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
 def with_types_in_full(sql: str) -> str:
     """The statement with these types written in full, so that they are PostgreSQL's."""
-    pieces: list[str] = []
-    position = 0
-    for _, known in types_of_postgresql(sql):
-        pieces += [sql[position : known.start], known.postgresql]
-        position = known.end
-    return "".join(pieces) + sql[position:] if pieces else sql
+    return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
 
 
 def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
@@ -230,13 +227,10 @@ def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, st
 
     declared: by folded name. written: makes the text, of the declared type and DuckDB's.
     """
-    pieces: list[str] = []
-    position = 0
-    for column, start, end in _type_spans(sql):
-        if kind := declared.get(folded(column)):
-            pieces += [sql[position:start], written(kind, sql[start:end])]
-            position = end
-    return "".join(pieces) + sql[position:]
+    kinds = ((declared.get(folded(column)), start, end) for column, start, end in _type_spans(sql))
+    return edited(
+        sql, (Edit(start, end, written(kind, sql[start:end])) for kind, start, end in kinds if kind)
+    )
 
 
 def column_types(sql: str) -> list[tuple[str, str]]:
@@ -276,14 +270,9 @@ def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
 
 
 def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
-    depth = 0
-    for index, lexeme in enumerate(lexemes[opening:-2], opening):
-        text = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth += {"(": 1, ")": -1}.get(text, 0)
-        if not depth:
-            return
-        if depth == 1 and text in ("(", ",") and lexemes[index + 1].upper not in _CONSTRAINTS:
-            yield lexemes[index + 1].identifier, index + 2
+    for first, end in arguments(lexemes, opening):
+        if first < min(end, len(lexemes) - 1) and lexemes[first].upper not in _CONSTRAINTS:
+            yield lexemes[first].identifier, first + 1
 
 
 def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tuple[str, int]]:

@@ -15,6 +15,7 @@ from typing import Any
 
 from ..lazy import dataclass
 from ..types import Parameters
+from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
@@ -202,11 +203,7 @@ def instants(text: str) -> list[Instant]:
 
 def without_instants(text: str) -> str:
     """The text with NULL in place of these calls: what else it has may be judged by that."""
-    kept, position = "", 0
-    for one in instants(text):
-        kept += f"{text[position : one.start]}NULL"
-        position = one.end
-    return kept + text[position:]
+    return edited(text, (Edit(one.start, one.end, "NULL") for one in instants(text)))
 
 
 def _is_steady(lexemes: Sequence[Lexeme], own: frozenset[str]) -> bool:

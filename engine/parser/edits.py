@@ -1,14 +1,12 @@
-"""Changes of a text: what stands in it where, and how they are made all at once.
-
-Leaves to others: which changes (`additions`, `postgresql`).
-"""
+"""This module replaces parts of a text all at once, so that each edit can use the offsets of the original."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from ..lazy import dataclass
-from .lexer import Kind, Lexeme
+from .brackets import outermost
+from .lexer import Kind, Lexeme, scan
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +23,7 @@ class Edit:
 
 
 def edited(sql: str, edits: Iterable[Edit]) -> str:
-    """The text with the changes made."""
+    """Return the text with the edits made, or the same object if there are none."""
     pieces: list[str] = []
     position = 0
     for edit in in_order(edits):
@@ -33,7 +31,7 @@ def edited(sql: str, edits: Iterable[Edit]) -> str:
             continue
         pieces += [sql[position : edit.start], edit.text]
         position = edit.end
-    return "".join(pieces) + sql[position:]
+    return "".join(pieces) + sql[position:] if pieces else sql
 
 
 def in_order(edits: Iterable[Edit]) -> list[Edit]:
@@ -63,10 +61,19 @@ def folded_at(lexemes: list[Lexeme], index: int) -> str:
 
 def commas(lexemes: list[Lexeme], opening: int, closing: int) -> list[Lexeme]:
     """The commas between the arguments of a call."""
-    depth = 0
-    found: list[Lexeme] = []
-    for lexeme in lexemes[opening + 1 : closing]:
-        depth += (lexeme.text in ("(", "[")) - (lexeme.text in (")", "]"))
-        if lexeme.text == "," and depth == 0:
-            found.append(lexeme)
-    return found
+    return [lexemes[at] for at in outermost(lexemes, opening + 1, closing) if lexemes[at].text == ","]
+
+
+def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
+    """A text with blanks in these places, so that all else stays in its place."""
+    for start, end in spans:
+        text = text[:start] + " " * (end - start) + text[end:]
+    return text
+
+
+def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None]) -> str:
+    """Replace each parameter for whose name or number, which is empty for `?`, a function returns a text."""
+    parameters = (one for one in scan(sql) if one.kind is Kind.PARAMETER)
+    return edited(
+        sql, (Edit(one.start, one.end, new) for one in parameters if (new := replacement(one.text[1:])))
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..lazy import dataclass
+from .brackets import comma_spans
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 _FUNCTIONS = {
@@ -97,18 +98,13 @@ def _files(lexemes: Sequence[Lexeme]) -> Sequence[Lexeme]:
 
 def _options(lexemes: list[Lexeme]) -> dict[str, Option]:
     """`, name = value` of a call, by folded name."""
-    found: dict[str, Option] = {}
-    depth = 0
-    for at, lexeme in enumerate(lexemes):
-        depth += (lexeme.text in _OPENING) - (lexeme.text in _CLOSING)
-        if depth or lexeme.text != "," or at + 3 >= len(lexemes):
-            continue
-        if lexemes[at + 2].text not in ("=", ":="):
-            continue
-        end = _end_of_value(lexemes, at + 3)
-        name = lexemes[at + 1].identifier.lower()
-        found[name] = Option(lexemes[at + 3].text, lexeme.start, lexemes[end].end)
-    return found
+    return {
+        lexemes[at].identifier.lower(): Option(
+            lexemes[at + 2].text, lexemes[at - 1].start, lexemes[end - 1].end
+        )
+        for at, end in comma_spans(lexemes, 0, len(lexemes))[1:]
+        if end - at > 2 and lexemes[at + 1].text in ("=", ":=")
+    }
 
 
 def _end_of_value(lexemes: Sequence[Lexeme], start: int) -> int:

@@ -10,9 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from decimal import Decimal
+from itertools import count
 
 from ..lazy import regex
-from .lexer import Kind, scan
+from .edits import with_parameters_replaced
 from .text_cache import LONGEST_TEXT, by_text
 
 # What has no literals is one part, as long as it can be: each part costs a fraction of a microsecond.
@@ -85,11 +86,9 @@ def literal_value(literal: str) -> int | Decimal | float | str:
 
 def number_parameters(text: str) -> str:
     """`text` with each bare `?` given its number, `$1`, `$2`, …: the same statement for DuckDB, and each findable."""
-    pieces: list[str] = []
-    position = count = 0
-    for lexeme in scan(text):
-        if lexeme.kind is Kind.PARAMETER and lexeme.text == "?":
-            count += 1
-            pieces += [text[position : lexeme.start], f"${count}"]
-            position = lexeme.end
-    return "".join(pieces) + text[position:] if pieces else text
+    numbers = count(1)
+    return (
+        with_parameters_replaced(text, lambda name: None if name else f"${next(numbers)}")
+        if "?" in text
+        else text
+    )

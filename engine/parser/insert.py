@@ -6,6 +6,7 @@ Promises: the parts are the user's own text. What is not one of the known forms 
 from __future__ import annotations
 
 from ..lazy import dataclass
+from .brackets import comma_spans, find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .reader import Reader, assignments
@@ -141,7 +142,7 @@ def without_conflict_target(text: str) -> str:
 def parse_insert(text: str) -> InsertParts | None:
     """Take apart an INSERT."""
     lexemes = significant(text)
-    index = _first_at_top(lexemes, 0, "INSERT")
+    index = find_word(lexemes, "INSERT")
     if index is None:
         return None
     prefix = text[: lexemes[index].start] if index else ""
@@ -184,8 +185,8 @@ def parse_insert(text: str) -> InsertParts | None:
         body=text[lexemes[body_start].start : lexemes[end - 1].end],
         body_start=lexemes[body_start].start,
         tail=tail,
-        returning=_first_at_top(lexemes, end, "RETURNING") is not None,
-        listed_rows=_count_at_top(lexemes, index + 1, end) if is_values and resolves else 0,
+        returning=find_word(lexemes, "RETURNING", start=end) is not None,
+        listed_rows=len(comma_spans(lexemes, index + 1, end)) if is_values and resolves else 0,
     )
 
 
@@ -221,18 +222,12 @@ def _options(text: str, lexemes: list[Lexeme], index: int) -> tuple[tuple[str, s
     if closing is None or closing != len(lexemes) - 1:
         return None
     options: list[tuple[str, str]] = []
-    start, depth = index + 1, 0
-    for at in range(index, closing + 1):
-        symbol = lexemes[at].text if lexemes[at].kind is Kind.SYMBOL else ""
-        depth += {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}.get(symbol, 0)
-        if (symbol == "," and depth == 1) or at == closing:
-            part = lexemes[start:at]
-            if not part:
-                return None
-            value = text[part[1].start : part[-1].end] if len(part) > 1 else "true"
-            options.append((part[0].identifier.lower(), value.removeprefix("=").strip()))
-            start = at + 1
-    return tuple(options)
+    for first, end in comma_spans(lexemes, index + 1, closing):
+        if not (part := lexemes[first:end]):
+            return None
+        value = text[part[1].start : part[-1].end] if len(part) > 1 else "true"
+        options.append((part[0].identifier.lower(), value.removeprefix("=").strip()))
+    return tuple(options) or None
 
 
 def _bare_options(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], ...] | None:
@@ -276,37 +271,15 @@ def _column_list(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, ...] | N
     return tuple(name.identifier for name in names), closing + 1
 
 
-def _first_at_top(lexemes: list[Lexeme], index: int, word: str) -> int | None:
-    """The index of the first such word outside every parenthesis."""
-    depth = 0
-    for at in range(index, len(lexemes)):
-        if lexemes[at].kind is Kind.SYMBOL:
-            depth += {"(": 1, ")": -1}.get(lexemes[at].text, 0)
-        if depth == 0 and lexemes[at].upper == word:
-            return at
-    return None
-
-
-def _count_at_top(lexemes: list[Lexeme], start: int, end: int) -> int:
-    """How many items of a list stand there, between commas outside every parenthesis."""
-    depth, count = 0, 1
-    for lexeme in lexemes[start:end]:
-        if lexeme.kind is Kind.SYMBOL:
-            if lexeme.text == "," and depth == 0:
-                count += 1
-            depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-    return count
-
-
 def _tail(lexemes: list[Lexeme], index: int) -> int:
     """Where ON CONFLICT or RETURNING begins, or the end."""
     conflict = index
-    while (at := _first_at_top(lexemes, conflict, "ON")) is not None:
+    while (at := find_word(lexemes, "ON", start=conflict)) is not None:
         behind = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
         # Otherwise it is the ON of a join by a column that is called so.
         is_named = behind.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
         if _upper(lexemes, at + 1) == "CONFLICT" and (behind.upper() in ("DO", "(") or is_named):
             return at
         conflict = at + 1
-    returning = _first_at_top(lexemes, index, "RETURNING")
+    returning = find_word(lexemes, "RETURNING", start=index)
     return len(lexemes) if returning is None else returning

@@ -57,6 +57,11 @@ class Lexeme:
         return self.text[1:-1].replace(quote + quote, quote)
 
     @property
+    def value(self) -> str:
+        """Its text without quotes, where a string, a name and a number are all allowed."""
+        return self.identifier if (string := self.string) is None else string
+
+    @property
     def string(self) -> str | None:
         """The text that a string stands for; None for what is no string, or one of bits or with Unicode escapes."""
         if self.kind is not Kind.STRING:

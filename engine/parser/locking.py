@@ -15,6 +15,7 @@ from enum import StrEnum
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
 from .durations import milliseconds
+from .edits import blanked
 from .lexer import Kind
 from .names import name_at
 from .reader import Reader
@@ -153,7 +154,7 @@ def without_row_locks(text: str) -> str:
     if not may_lock_rows(text):
         return text
     reader = Reader(text)
-    return _blanked(
+    return blanked(
         text,
         [(reader.lexemes[start].start, reader.lexemes[end - 1].end) for start, end, _ in _clauses(reader)],
     )
@@ -224,13 +225,6 @@ def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:
     elif (reader.word(index), reader.word(index + 1)) == ("SKIP", "LOCKED"):
         wait, index = Wait.SKIP, index + 2
     return RowLock(shared, tuple(tables), wait, position), index
-
-
-def _blanked(text: str, spans: list[tuple[int, int]]) -> str:
-    """The text with blanks over these spans, so that all else stays where it was."""
-    for start, end in spans:
-        text = text[:start] + " " * (end - start) + text[end:]
-    return text
 
 
 def _names_resource(words: Words) -> bool:

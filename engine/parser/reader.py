@@ -6,6 +6,7 @@ Promises: a piece is the user's own text with its place in the statement.
 from __future__ import annotations
 
 from ..lazy import dataclass
+from .brackets import NESTING
 from .lexer import Kind, Lexeme, significant
 
 
@@ -102,7 +103,7 @@ class Reader:
 
 def _step(lexeme: Lexeme) -> int:
     if lexeme.kind is Kind.SYMBOL:
-        return {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}.get(lexeme.text, 0)
+        return NESTING.get(lexeme.text, 0)
     return {"CASE": 1, "END": -1}.get(lexeme.upper, 0)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from .brackets import find_word
 from .lexer import Lexeme, significant
 from .names import name_at
 
@@ -55,12 +56,7 @@ def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
     words = [lexeme.upper for lexeme in lexemes]
     start = 0
     if words[:1] == ["WITH"]:
-        depth = 0
-        for index, lexeme in enumerate(lexemes):
-            depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-            if depth == 0 and lexeme.upper in ("INSERT", "UPDATE", "DELETE", "MERGE"):
-                start = index
-                break
+        start = find_word(lexemes, "INSERT", "UPDATE", "DELETE", "MERGE") or 0
     at = start_of_target(lexemes, start)
     is_index = words[:1] == ["CREATE"] and "INDEX" in words[1:at]
     if (is_index or "TRIGGER" in words[1:at]) and "ON" in words[at:]:

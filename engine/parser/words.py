@@ -74,7 +74,7 @@ class Words:
         if lexeme is None or lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
             raise self.error()
         self.index += 1
-        return lexeme.text[1:-1].replace("''", "'")
+        return lexeme.value
 
     def value(self) -> str:
         """Step over a string, a number or a word, as settings take them. Raises ProgrammingError."""

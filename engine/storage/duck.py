@@ -567,3 +567,10 @@ def guarded(call: Callable[[], _T], sql: str = "") -> _T:
         if kind is _duckdb.Error:
             raise
         raise translated(kind, str(error), sql) from None
+
+
+def syntax_tree(connection: Connection, sql: str) -> Any:
+    """Return the tree that DuckDB's parser makes of a query. Its "error" is true for any other text."""
+    import json
+
+    return json.loads(rows(connection, "SELECT system.main.json_serialize_sql(?::VARCHAR)", [sql])[0][0])

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.brackets import outermost
 from duckraft.engine.parser.files import kind_of_file
 from duckraft.engine.parser.lexer import Kind, Lexeme, significant
 from duckraft.engine.types import Column, quote_identifier, quote_string
@@ -63,10 +64,9 @@ class Copy:
 def parse_copy(line: str) -> Copy:
     """The parts of what stands behind `\\copy`. Raises CommandError."""
     lexemes = significant(line)
-    depth = 0
-    for at, lexeme in enumerate(lexemes):
-        depth += (lexeme.text == "(") - (lexeme.text == ")")
-        if depth == 0 and at and lexeme.upper in ("FROM", "TO") and at + 1 < len(lexemes):
+    for at in outermost(lexemes):
+        lexeme = lexemes[at]
+        if at and lexeme.upper in ("FROM", "TO") and at + 1 < len(lexemes):
             target, end = _target(line, lexemes[at + 1 :])
             options = line[end:].strip()
             if options.upper().startswith("WITH"):

@@ -27,14 +27,8 @@ from ...gateway.shards.definitions import constraint_called, constraints_of, def
 from ...gateway.shards.names import shard_table, user_table
 from ...gateway.shards.stub_tables import defining_table
 from ...lazy import dataclass
-from ...parser.constraints import (
-    ForeignKeyClause,
-    UniqueClause,
-    blanked,
-    foreign_keys_in,
-    is_of_table,
-    unique_keys_in,
-)
+from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, is_of_table, unique_keys_in
+from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
 from ...parser.words import Words
 from ...types import quote_identifier

@@ -22,6 +22,7 @@ from ...gateway.composed import at_position
 from ...gateway.connections.table_locks import Uses
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
+from ...parser.brackets import outermost
 from ...parser.determinism import instants
 from ...parser.lexer import Lexeme, significant
 from ...parser.names import name_at
@@ -122,9 +123,6 @@ def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
 
 def _not_null(lexemes: list[Lexeme]) -> list[int]:
     """Where NOT NULL stands outside of parentheses."""
-    found, depth = [], 0
-    for index, lexeme in enumerate(lexemes[:-1]):
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-        if depth == 0 and (lexeme.upper, lexemes[index + 1].upper) == ("NOT", "NULL"):
-            found.append(index)
-    return found
+    return [
+        at for at in outermost(lexemes[:-1]) if (lexemes[at].upper, lexemes[at + 1].upper) == ("NOT", "NULL")
+    ]

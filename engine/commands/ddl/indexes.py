@@ -21,7 +21,8 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
-from ...parser.constraints import blanked, index_clause, indexed_columns
+from ...parser.constraints import index_clause, indexed_columns
+from ...parser.edits import blanked
 from ...parser.lexer import significant
 from ...parser.names import name_at, object_name
 from ...parser.table_lists import dropped_names

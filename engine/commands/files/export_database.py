@@ -137,7 +137,7 @@ def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
     if named.lower() != HOME or at >= len(lexemes) or lexemes[at].kind is not Kind.STRING:
         duck.execute(context.connections.gateway, sql)
         return Result((), "EXPORT")
-    directory = Path(lexemes[at].text[1:-1].replace("''", "'"))
+    directory = Path(lexemes[at].value)
     options = lexemes[at + 1 :]
     with (
         all_committed(context),

@@ -64,7 +64,7 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
     if len(lexemes) != 3 or lexemes[2].kind is not Kind.STRING:
         duck.execute(context.connections.gateway, sql)  # DuckDB's own error.
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
-    directory = lexemes[2].text[1:-1].replace("''", "'")
+    directory = lexemes[2].value
     schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
     current = (context.search_path or SearchPath()).current
     if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:

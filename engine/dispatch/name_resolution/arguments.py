@@ -13,8 +13,9 @@ from ...catalog.model import Definition
 from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...gateway.composed import at_position
+from ...parser.brackets import arguments
 from ...parser.edits import Edit
-from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.references import Reference, References, Sort, in_string, reference_at
 from ...types import quote_string
 
@@ -107,12 +108,4 @@ def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]
 
 def _between(lexemes: list[Lexeme], opening: int) -> Iterator[list[Lexeme]]:
     """What commas separate in the parentheses that open at this index."""
-    closing = matching_parenthesis(lexemes, opening) or opening
-    first, depth = opening + 1, 0
-    for index in range(first, closing + 1):
-        text = lexemes[index].text
-        if index == closing or (text == "," and depth == 0):
-            if first < index:
-                yield lexemes[first:index]
-            first = index + 1
-        depth += (text in ("(", "[", "{")) - (text in (")", "]", "}"))
+    return (lexemes[first:end] for first, end in arguments(lexemes, opening) if first < end)

@@ -256,9 +256,7 @@ def _is_kept_as_text(lexemes: list[Lexeme], head: Head) -> bool:
 def _name_of_column(connection: duck.Connection, item: str) -> str | None:
     """What DuckDB calls a column of a SELECT; None if it has an alias, or stands for several."""
     query = f"SELECT {'DISTINCT ' if _DISTINCT_ON.match(item) else ''}{item}"
-    tree = json.loads(
-        duck.rows(connection, "SELECT system.main.json_serialize_sql(?::VARCHAR)", [query])[0][0]
-    )
+    tree = duck.syntax_tree(connection, query)
     if tree["error"]:
         return None
     node = tree["statements"][0]["node"]

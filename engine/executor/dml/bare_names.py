@@ -7,7 +7,6 @@ Leaves to others: names inside subqueries, which these may explain themselves (`
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Any
@@ -69,8 +68,7 @@ def _column_names(connection: duck.Connection, pieces: Sequence[Piece]) -> Itera
     texts = [f"({piece.text}\n), ".encode() for piece in pieces]
     sql = b"SELECT " + b"".join(texts)
     starts = list(accumulate(map(len, texts), initial=len(b"SELECT ")))
-    asked = "SELECT system.main.json_serialize_sql(?::VARCHAR)"
-    tree = json.loads(duck.rows(connection, asked, [sql.decode().removesuffix(", ")])[0][0])
+    tree = duck.syntax_tree(connection, sql.decode().removesuffix(", "))
     for location, names in _references(tree.get("statements", []), frozenset()):
         number = max(number for number, start in enumerate(starts) if start <= location)
         offset = pieces[number].offset

@@ -236,7 +236,5 @@ def _settings(options: Mapping[str, str]) -> str:
 def _list(value: str) -> str:
     """The columns that an option of COPY names, as a list of strings."""
     names = [lexeme for lexeme in significant(value) if lexeme.kind in (Kind.WORD, Kind.QUOTED, Kind.STRING)]
-    bare = (
-        name.text[1:-1].replace("''", "'") if name.kind is Kind.STRING else name.identifier for name in names
-    )
+    bare = (name.value for name in names)
     return f"[{', '.join(map(quote_string, bare))}]"

@@ -16,7 +16,8 @@ from ...gateway.participants.interface import Write
 from ...gateway.participants.placed_rows import shard_sql
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
-from ...parser.lexer import Kind, significant
+from ...parser.brackets import find_word
+from ...parser.lexer import significant
 from ...parser.sort_keys import order_by, sort_terms
 from ...sharding.values import sql_literal
 from ...types import Column, Parameters, Row, quote_identifier
@@ -104,13 +105,8 @@ class Loaded:
 
 def without_returning(tail: str) -> str:
     """What follows the rows of an INSERT, up to RETURNING."""
-    depth = 0
-    for lexeme in significant(tail):
-        if lexeme.upper == "RETURNING" and depth == 0:
-            return tail[: lexeme.start]
-        if lexeme.kind is Kind.SYMBOL and lexeme.text in "()[]{}":
-            depth += 1 if lexeme.text in "([{" else -1
-    return tail
+    lexemes = significant(tail)
+    return tail if (at := find_word(lexemes, "RETURNING")) is None else tail[: lexemes[at].start]
 
 
 def no_shard(table: Table, key: Sequence[Any]) -> NoShardError:

@@ -25,6 +25,7 @@ from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
 from ...monitoring.recorder import CHANGE, work
 from ...parser.dml import Action
+from ...parser.edits import Edit, edited
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...storage import duck
@@ -263,12 +264,10 @@ def _arrive_sql(change: StagedChange, shard: int, step: Step, source: str) -> st
 
 def _as_update(piece: Piece) -> Piece:
     """A piece of RETURNING in which `merge_action` says that the row was updated."""
-    text, position = "", 0
-    for lexeme in significant(piece.text):
-        if lexeme.identifier.lower() == "merge_action":
-            text += piece.text[position : lexeme.start] + quote_string(Action.UPDATE)
-            position = lexeme.end
-    return Piece(text + piece.text[position:], None)
+    found = (one for one in significant(piece.text) if one.identifier.lower() == "merge_action")
+    return Piece(
+        edited(piece.text, (Edit(one.start, one.end, quote_string(Action.UPDATE)) for one in found)), None
+    )
 
 
 def _returning(pieces: Sequence[Piece]) -> str:

@@ -418,9 +418,7 @@ class _Analysis:
     # DuckDB
 
     def _parse(self, sql: str) -> Node:
-        tree = json.loads(
-            duck.rows(self._connection, "SELECT system.main.json_serialize_sql(?)", [sql])[0][0]
-        )
+        tree = duck.syntax_tree(self._connection, sql)
         if tree["error"]:
             raise refusal("PIVOT, or another statement than SELECT")
         node: Node = tree["statements"][0]["node"]

@@ -134,4 +134,4 @@ def text_at(lexemes: list[Lexeme], index: int) -> str | None:
     found = lexemes[index] if index < len(lexemes) else None
     if found is None or found.kind is not Kind.STRING or not found.text.startswith("'"):
         return None
-    return found.text[1:-1].replace("''", "'")
+    return found.value

@@ -8,7 +8,6 @@ Leaves to others: what a session has of its own, such as temporary tables (`resu
 
 from __future__ import annotations
 
-import json
 import re
 from typing import Any
 
@@ -106,9 +105,7 @@ class _Walk:
 
     def text(self, sql: str, schema: str) -> None:
         """schema: where its names are looked for, besides `main`."""
-        tree = json.loads(
-            duck.rows(self._connection, "SELECT system.main.json_serialize_sql($1)", [sql])[0][0]
-        )
+        tree = duck.syntax_tree(self._connection, sql)
         if tree["error"] or len(tree["statements"]) != 1:
             raise _UnknownError("it is not a plain query")
         self._part(tree["statements"][0], frozenset(), sql.encode(), schema)

@@ -17,6 +17,7 @@ from ...errors import Error, Notice
 from ...gateway.connections.session_connections import PROFILING
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
+from ...parser.brackets import arguments
 from ...parser.classify import StatementKind
 from ...parser.lexer import Lexeme, significant
 from ...parser.statement import Statement
@@ -92,14 +93,11 @@ def call(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
 def _arguments(sql: str, lexemes: list[Lexeme]) -> dict[str, str]:
     """The expressions of a call by their names; one without a name is the list of metrics."""
     found: dict[str, str] = {}
-    depth, first = 0, 3
-    for index, lexeme in enumerate(lexemes[3:], start=3):
-        if depth == 0 and lexeme.text in (",", ")") and index > first:
-            is_named = lexemes[first + 1].text in (":=", "=", "=>")
+    for first, end in arguments(lexemes, 2):
+        if first < end:
+            is_named = end - first > 2 and lexemes[first + 1].text in (":=", "=", "=>")
             name = lexemes[first].identifier.lower() if is_named else "metrics"
-            found[name] = sql[lexemes[first + 2 * is_named].start : lexemes[index - 1].end]
-            first = index + 1
-        depth += (lexeme.text in ("(", "[", "{")) - (lexeme.text in (")", "]", "}"))
+            found[name] = sql[lexemes[first + 2 * is_named].start : lexemes[end - 1].end]
     return found
 
 

@@ -7,9 +7,10 @@ have their positions in the user's text.
 from __future__ import annotations
 
 from ...parser.determinism import instants
+from ...parser.edits import Edit
 from ...storage import duck
 from ...types import quote_string
-from ..composed import Composed
+from ..composed import Composed, composed_of
 
 
 def with_values(connection: duck.Connection, text: str) -> Composed:
@@ -24,9 +25,4 @@ def with_values(connection: duck.Connection, text: str) -> Composed:
         call: f"CAST({quote_string(value)} AS {kind})"
         for call, value, kind in zip(calls, values[::2], values[1::2], strict=True)
     }
-    pieces: list[tuple[str, int | None]] = []
-    position = 0
-    for one in found:
-        pieces += [(text[position : one.start], position), (literals[one.sql], None)]
-        position = one.end
-    return Composed((*pieces, (text[position:], position)))
+    return composed_of(text, (Edit(one.start, one.end, literals[one.sql]) for one in found))

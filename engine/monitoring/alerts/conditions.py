@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from ...catalog.alert_rules import AlertRule
 from ...errors import Error, ProgrammingError, QueryCanceledError
+from ...parser.brackets import NESTING, outermost
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.sequences import draws
 from .states import Look
@@ -159,15 +160,7 @@ def _compared(condition: str) -> str | None:
 
 def _outside_parentheses(lexemes: Sequence[Lexeme]) -> list[Lexeme]:
     """Those that stand in no parentheses or brackets."""
-    found: list[Lexeme] = []
-    depth = 0
-    for lexeme in lexemes:
-        symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth -= symbol in _CLOSING
-        if depth == 0 and symbol not in _OPENING and symbol not in _CLOSING:
-            found.append(lexeme)
-        depth += symbol in _OPENING
-    return found
+    return [lexemes[at] for at in outermost(lexemes) if lexemes[at].text not in NESTING]
 
 
 def _text(value: object) -> str:

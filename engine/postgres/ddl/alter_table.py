@@ -16,12 +16,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...errors import DataError, ProgrammingError
-from ...gateway.composed import Composed, in_statement
+from ...gateway.composed import Composed, composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql, written_types
-from ...parser.edits import Edit, in_order
+from ...parser.edits import Edit
 from ...parser.lexer import Kind
 from ...parser.names import folded, name_at
 from ...parser.reader import Reader
@@ -179,16 +179,16 @@ def _action(text: str, start: int) -> _Action:
         if reader.word(at + 1) == "ADD":
             numbering = identity_at(reader.lexemes, at + 2)
             if numbering is not None:
-                return _Action(_composed(text, []), reader.lexemes[at].identifier, numbering=numbering)
+                return _Action(composed_of(text, []), reader.lexemes[at].identifier, numbering=numbering)
         if (of_identity := identity_action(reader, at + 1)) is not None:
-            return _Action(_composed(text, []), reader.lexemes[at].identifier, of_identity=of_identity)
+            return _Action(composed_of(text, []), reader.lexemes[at].identifier, of_identity=of_identity)
     if reader.word(start) == "DROP" and reader.word(start + 1) != "CONSTRAINT":
         last = reader.end - (2 if reader.word(reader.end - 1) in ("CASCADE", "RESTRICT") else 1)
         return _Action(
-            _composed(text, []), reader.lexemes[last].identifier, drops=reader.symbol(last - 1) != "."
+            composed_of(text, []), reader.lexemes[last].identifier, drops=reader.symbol(last - 1) != "."
         )
     if reader.word(start) != "ADD" or not column:
-        return _Action(_composed(text, edits), column, longest=longest)
+        return _Action(composed_of(text, edits), column, longest=longest)
     return _added(text, reader, start, column, edits)
 
 
@@ -213,7 +213,7 @@ def _added(text: str, reader: Reader, start: int, column: str, edits: list[Edit]
         edits.append(Edit(lexemes[at].start, lexemes[at + said.count(" ")].end, ""))
     if numbering is not None and not later:
         later.append(f"ALTER {quoted} SET NOT NULL")
-    return _Action(_composed(text, edits), column, adds=True, numbering=numbering, behind=tuple(later))
+    return _Action(composed_of(text, edits), column, adds=True, numbering=numbering, behind=tuple(later))
 
 
 def _constraints(reader: Reader, start: int) -> Iterator[tuple[int, str]]:
@@ -232,12 +232,3 @@ def _is_computed(reader: Reader, start: int) -> bool:
     """Whether a column is filled with what DuckDB works out for each row, after which it takes no NOT NULL."""
     at = reader.find(start, "DEFAULT")
     return at is not None and at + 1 < reader.end and reader.lexemes[at + 1].kind is Kind.WORD
-
-
-def _composed(text: str, edits: list[Edit]) -> Composed:
-    pieces: list[tuple[str, int | None]] = []
-    position = 0
-    for edit in in_order(edits):
-        pieces += [(text[position : edit.start], position), (edit.text, None)]
-        position = edit.end
-    return Composed((*pieces, (text[position:], position)))

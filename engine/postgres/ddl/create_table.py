@@ -11,12 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ...gateway.composed import Composed, in_statement
+from ...gateway.composed import composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
+from ...parser.brackets import arguments, outermost
 from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql
-from ...parser.lexer import Kind, Lexeme
+from ...parser.edits import Edit
+from ...parser.lexer import Lexeme
 from ...parser.names import name_at
 from ...parser.words import Words
 from ...types import Parameters, quote_identifier, quote_string
@@ -76,15 +78,12 @@ class CreateTable(Statement):
             return result
 
     def _make(self, sequences: Mapping[_Part, str]) -> Result:
-        pieces: list[tuple[str, int | None]] = []
-        position = 0
-        for part in self._parts:
-            default = (
-                f" DEFAULT nextval({quote_string(sequences[part])}) NOT NULL" if part in sequences else ""
-            )
-            pieces += [(self._sql[position : part.start], position), (f"{part.type}{default}", None)]
-            position = part.end
-        composed = Composed((*pieces, (self._sql[position:], position)))
+        defaults = {
+            part: f" DEFAULT nextval({quote_string(name)}) NOT NULL" for part, name in sequences.items()
+        }
+        composed = composed_of(
+            self._sql, (Edit(one.start, one.end, one.type + defaults.get(one, "")) for one in self._parts)
+        )
         with in_statement(composed):
             return self._state.run(composed.sql)
 
@@ -118,18 +117,10 @@ def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
 
 def _own_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:
     """What numbers rows or computes values, of the columns behind the parenthesis at index `opening`."""
-    depth, column = 0, ""
-    for index, lexeme in enumerate(lexemes[opening:], opening):
-        text = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
-        depth += {"(": 1, ")": -1}.get(text, 0)
-        if not depth:
-            return
-        found = None
-        if depth == 1 and text in ("(", ",") and index + 1 < len(lexemes):
-            column, found = lexemes[index + 1].identifier, serial_at(lexemes, index + 2)
-        elif depth == 1 and lexeme.upper == "STORED" and lexemes[index - 1].text == ")":
-            yield _Part(column, lexeme.start, lexeme.end, "VIRTUAL")
-        elif depth == 1:
-            found = identity_at(lexemes, index)
-        if found is not None:
-            yield _Part(column, found.start, found.end, found.type, found)
+    for first, end in arguments(lexemes, opening):
+        for index in outermost(lexemes, first + 1, end):
+            column, lexeme = lexemes[first].identifier, lexemes[index]
+            if lexeme.upper == "STORED" and lexemes[index - 1].text == ")":
+                yield _Part(column, lexeme.start, lexeme.end, "VIRTUAL")
+            elif found := (index == first + 1 and serial_at(lexemes, index)) or identity_at(lexemes, index):
+                yield _Part(column, found.start, found.end, found.type, found)

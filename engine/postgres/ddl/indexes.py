@@ -16,7 +16,7 @@ from ...gateway.composed import Composed, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.constraints import blanked
+from ...parser.edits import blanked
 from ...parser.index_options import IndexOptions
 from ...parser.names import name_at
 from ...parser.reader import Reader

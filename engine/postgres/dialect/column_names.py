@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ...parser.brackets import closing
 from ...parser.lexer import Kind, Lexeme, significant
 from ...types import quote_identifier
-from .operands import closing, is_column
+from .operands import is_column
 
 LISTS = ("SELECT", "RETURNING")
 """The words that start a list of result columns."""

@@ -5,6 +5,7 @@ Leaves to others: what stands before an operator (`additions/missing_types.py`),
 
 from __future__ import annotations
 
+from ...parser.brackets import closing
 from ...parser.edits import text_at
 from ...parser.lexer import Kind, Lexeme
 
@@ -22,30 +23,6 @@ _MORE_OF_TYPES = (
     ("WITHOUT", "TIME", "ZONE"),
 )
 _OPENING, _CLOSING = frozenset({"(", "["}), frozenset({")", "]"})
-
-
-def closing(lexemes: list[Lexeme], opening: int) -> int:
-    """The index of what closes the parenthesis or bracket at `opening`; of the end if nothing does."""
-    depth = 0
-    for index in range(opening, len(lexemes)):
-        text = lexemes[index].text
-        depth += (text in _OPENING) - (text in _CLOSING)
-        if depth == 0:
-            return index
-    return len(lexemes)
-
-
-def arguments(lexemes: list[Lexeme], opening: int) -> list[tuple[int, int]]:
-    """The spans of what stands between the commas of the parenthesis or bracket at `opening`."""
-    end, depth, start = closing(lexemes, opening), 0, opening + 1
-    found: list[tuple[int, int]] = []
-    for index in range(opening + 1, end):
-        text = lexemes[index].text
-        depth += (text in _OPENING) - (text in _CLOSING)
-        if depth == 0 and text == ",":
-            found.append((start, index))
-            start = index + 1
-    return [*found, (start, end)] if start < end or found else []
 
 
 def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:

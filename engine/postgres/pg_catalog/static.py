@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from ...parser.brackets import comma_spans
 from ...parser.index_options import IndexOptions
 from ...parser.lexer import Kind, significant
 from ...parser.reader import Reader
@@ -177,16 +178,9 @@ def defaults(found: Iterable[Row]) -> Columns:
 def parts(listed: str) -> list[str]:
     """The parts of `[a, "b c", lower(d)]`; names without their quotes."""
     text = listed.strip().removeprefix("[").removesuffix("]")
-    found: list[str] = []
-    depth = start = 0
     lexemes = significant(text)
-    for lexeme in lexemes:
-        depth += (lexeme.text in ("(", "[")) - (lexeme.text in (")", "]"))
-        if lexeme.text == "," and depth == 0:
-            found.append(text[start : lexeme.start].strip())
-            start = lexeme.end
-    found.append(text[start:].strip())
-    return [_plain(part) for part in found if part]
+    spans = comma_spans(lexemes, 0, len(lexemes))
+    return [_plain(text[lexemes[first].start : lexemes[end - 1].end]) for first, end in spans if first < end]
 
 
 def _plain(part: str) -> str:

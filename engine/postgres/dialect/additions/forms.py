@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.brackets import outermost_before
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ...pg_catalog.functions import MACROS, TABLE_MACROS
@@ -186,15 +187,9 @@ def _function_of_type(lexemes: list[Lexeme], index: int) -> Iterator[Edit]:
 
 def is_in_from(lexemes: list[Lexeme], index: int) -> bool:
     """Whether an item stands in the list of a query's FROM, not in `trim(x FROM y)` or behind IS DISTINCT FROM."""
-    depth = 0
     found = False
-    for place in range(index - 1, -1, -1):
+    for place in outermost_before(lexemes, index):
         word, before = lexemes[place].upper, text_at(lexemes, place - 1).upper()
-        depth += (lexemes[place].text == ")") - (lexemes[place].text == "(")
-        if depth < 0:
-            return False
-        if depth > 0:
-            continue
         if word == "SELECT":
             return found
         if word in ("WHERE", "ON", "BY", "HAVING") and not found:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 
 from ....access.builtin import SEQUENCE_FUNCTIONS
+from ....parser.brackets import enclosing
 from ....parser.declared_types import numeric_for, type_at
 from ....parser.edits import Edit, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme
@@ -229,10 +230,4 @@ def _is_called(lexemes: list[Lexeme], opening: int) -> bool:
 
 def _opening(lexemes: list[Lexeme], closing: int) -> int:
     """The index of what opens the parenthesis or bracket that closes at `closing`."""
-    depth = 0
-    for place in range(closing, -1, -1):
-        text = lexemes[place].text
-        depth += (text in (")", "]")) - (text in ("(", "["))
-        if depth == 0:
-            return place
-    return 0
+    return max(0, enclosing(lexemes, closing))

@@ -15,6 +15,7 @@ from ....commands.describe import describe, parameter_count
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
+from ....parser.brackets import NESTING
 from ....parser.edits import Edit, edited
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, read_lexemes, significant
@@ -65,7 +66,7 @@ def _row_width(sql: str, start: int) -> int:
     depth, count = 0, 1
     for lexeme in read_lexemes(sql, start):
         if lexeme.kind is Kind.SYMBOL:
-            depth += (lexeme.text in ("(", "[", "{")) - (lexeme.text in (")", "]", "}"))
+            depth += NESTING.get(lexeme.text, 0)
             count += depth == 0 and lexeme.text == ","
             if depth < 0:
                 break

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from ....parser.brackets import outermost
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 
@@ -37,15 +38,8 @@ def patterns(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 def _separator(lexemes: list[Lexeme], opening: int, closing: int) -> int | None:
     """The index of the FROM, or of the only comma, between the arguments."""
-    depth = 0
-    for index in range(opening + 1, closing):
-        text = lexemes[index].text
-        depth += (text in ("(", "[")) - (text in (")", "]"))
-        if (
-            depth == 0
-            and lexemes[index].upper == "FROM"
-            and text_at(lexemes, index - 1).upper() != "DISTINCT"
-        ):
+    for index in outermost(lexemes, opening + 1, closing):
+        if lexemes[index].upper == "FROM" and text_at(lexemes, index - 1).upper() != "DISTINCT":
             return index
     between = commas(lexemes, opening, closing)
     return lexemes.index(between[0]) if len(between) == 1 else None

@@ -21,6 +21,7 @@ from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
 from ....gateway.gateway import Gateway
+from ....parser.brackets import arguments, outermost
 from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
@@ -214,21 +215,13 @@ def _table(context: Context, name: tuple[str, ...]) -> Table | None:
 
 def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:
     """For each item that is one lexeme, of the rows of a VALUES list, its index and the type of its column."""
-    depth, column = 0, 0
-    ends = ("(", ",", ")")
-    for index in range(start, len(lexemes) - 1):
-        text = lexemes[index].text
-        if text == "(":
-            depth += 1
-            column = column if depth > 1 else 0
-        elif text == ")":
-            depth -= 1
-        elif not depth and text != ",":
+    for at in outermost(lexemes, start):
+        if lexemes[at].text == "(":
+            for column, (first, end) in enumerate(arguments(lexemes, at)):
+                if end - first == 1:
+                    yield first, kinds[column] if column < len(kinds) else ""
+        elif lexemes[at].text not in (")", ","):
             return
-        elif depth == 1 and text == ",":
-            column += 1
-        elif depth == 1 and lexemes[index - 1].text in ends and lexemes[index + 1].text in ends[1:]:
-            yield index, kinds[column] if column < len(kinds) else ""
 
 
 def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[int, str]:

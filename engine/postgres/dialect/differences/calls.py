@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from ....errors import DataError, NotSupportedError
+from ....parser.brackets import arguments, closing, outermost
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ....types import quote_string
-from ..operands import arguments, closing
 from .patterns import groups_of, part, text_of
 from .statement import Rule, Statement
 
@@ -88,11 +88,10 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
 def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
     """The spans behind FROM, FOR, SIMILAR and ESCAPE; what stands before them under an empty word."""
     found: dict[str, tuple[int, int]] = {}
-    word, begin, depth = "", first, 0
-    for index in range(first, last):
+    word, begin = "", first
+    for index in outermost(statement.lexemes, first, last):
         lexeme = statement.lexemes[index]
-        depth += (lexeme.text == "(") - (lexeme.text == ")")
-        if depth == 0 and lexeme.upper in ("FROM", "FOR", "SIMILAR", "ESCAPE"):
+        if lexeme.upper in ("FROM", "FOR", "SIMILAR", "ESCAPE"):
             found[word] = (begin, index)
             word, begin = lexeme.upper, index + 1
     found[word] = (begin, last)

@@ -10,11 +10,12 @@ import re
 from collections.abc import Iterator
 
 from ....errors import DataError
+from ....parser.brackets import closing, enclosing
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
 from ....types import quote_string
 from ..additions.missing_types import is_cast, operand_start
-from ..operands import behind_type, closing, is_column
+from ..operands import behind_type, is_column
 from .patterns import text_of
 from .statement import Statement
 
@@ -146,12 +147,7 @@ def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operato
 
 
 def _behind_opening(lexemes: list[Lexeme], index: int) -> int:
-    depth = 0
-    for place in range(index - 1, -1, -1):
-        depth += (lexemes[place].text == ")") - (lexemes[place].text == "(")
-        if depth < 0:
-            return place + 1
-    return index
+    return enclosing(lexemes, index) + 1 or index
 
 
 def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.brackets import find_word
 from ....parser.classify import StatementKind
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
@@ -24,7 +25,7 @@ def names(statement: Statement) -> Iterator[Edit]:
     for place, text in named(lexemes):
         places.add(place)
         yield Edit(place, place, text, closes=True)
-    begin = _outermost(lexemes, "SELECT" if statement.kind is StatementKind.QUERY else "RETURNING")
+    begin = find_word(lexemes, "SELECT" if statement.kind is StatementKind.QUERY else "RETURNING")
     if begin is None:
         return
     for first, last in select_items(lexemes, begin + 1):
@@ -64,16 +65,6 @@ def _is_defined(statement: Statement, index: int) -> bool:
     before = [lexeme.upper or lexeme.text for lexeme in statement.lexemes[:index]]
     is_listed = before[-1] in ("(", ",") and before.count("(") - before.count(")") == 1
     return is_listed and "AS" not in before[: before.index("(")]
-
-
-def _outermost(lexemes: list[Lexeme], word: str) -> int | None:
-    """Returns the index of the first SELECT or RETURNING outside of parentheses, which names the columns."""
-    depth = 0
-    for index, lexeme in enumerate(lexemes):
-        depth += (lexeme.text == "(") - (lexeme.text == ")")
-        if depth == 0 and lexeme.upper == word:
-            return index
-    return None
 
 
 def _is_named(lexemes: list[Lexeme], first: int, last: int) -> bool:

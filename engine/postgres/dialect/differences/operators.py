@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....parser.brackets import closing
 from ....parser.classify import StatementKind
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ..additions.forms import is_in_from
-from ..operands import behind_type, closing, is_column
+from ..operands import behind_type, is_column
 from .statement import Statement
 
 

@@ -1,0 +1,72 @@
+"""These functions find their way through nested lexemes. Parentheses, square brackets and braces all nest.
+
+A *level* is what one pair of brackets encloses, or the whole text. Unbalanced text ends a level early, and never
+raises.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from .lexer import Lexeme
+
+NESTING = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
+
+
+def outermost(lexemes: Sequence[Lexeme], start: int = 0, end: int | None = None) -> Iterator[int]:
+    """Yield the indexes from `start` to the end of its level, without the lexemes inside further brackets."""
+    return _on_level(lexemes, range(start, len(lexemes) if end is None else end))
+
+
+def outermost_before(lexemes: Sequence[Lexeme], index: int) -> Iterator[int]:
+    """As `outermost`, backward from the lexeme before `index`."""
+    return _on_level(lexemes, range(index - 1, -1, -1))
+
+
+def find_word(lexemes: Sequence[Lexeme], *words: str, start: int = 0) -> int | None:
+    """Return the index of the first of some words on the level of `start`."""
+    return next((at for at in outermost(lexemes, start) if lexemes[at].upper in words), None)
+
+
+def enclosing(lexemes: Sequence[Lexeme], index: int) -> int:
+    """Return the index of the innermost bracket that is open before `index`, or -1."""
+    return _level_end(lexemes, range(index - 1, -1, -1))
+
+
+def closing(lexemes: Sequence[Lexeme], opening: int) -> int:
+    """Return the index of the bracket that closes the one at `opening`, or the number of lexemes if none does.
+
+    Any other lexeme ends at itself.
+    """
+    if opening < len(lexemes) and NESTING.get(lexemes[opening].text) != 1:
+        return opening
+    return _level_end(lexemes, range(opening + 1, len(lexemes)))
+
+
+def comma_spans(lexemes: Sequence[Lexeme], start: int, end: int) -> list[tuple[int, int]]:
+    """Return the first index and the end of each item of a list. An item may be empty, but an empty list has none."""
+    commas = [at for at in outermost(lexemes, start, end) if lexemes[at].text == ","]
+    return list(zip([start, *(at + 1 for at in commas)], [*commas, end], strict=True)) if start < end else []
+
+
+def arguments(lexemes: Sequence[Lexeme], opening: int) -> list[tuple[int, int]]:
+    """Return `comma_spans` of the list inside the bracket at `opening`."""
+    return comma_spans(lexemes, opening + 1, closing(lexemes, opening))
+
+
+def _on_level(lexemes: Sequence[Lexeme], indexes: range) -> Iterator[int]:
+    depth = 0
+    for at in indexes:
+        before, depth = depth, depth + indexes.step * NESTING.get(lexemes[at].text, 0)
+        if depth < 0:
+            return
+        if not (before and depth):
+            yield at
+
+
+def _level_end(lexemes: Sequence[Lexeme], indexes: range) -> int:
+    depth = 0
+    for at in indexes:
+        if (depth := depth + indexes.step * NESTING.get(lexemes[at].text, 0)) < 0:
+            return at
+    return indexes.stop
