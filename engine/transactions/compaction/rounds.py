@@ -39,12 +39,14 @@ class ShardHistory:
 
     tidy: the stored and dead rows of a table when it last needed nothing, and the shard's count of checkpoints then.
     refused: the error with which DuckDB has refused to move its rows. ordered: the sort key of a table and its highest
-    rowid, when it last needed no merge.
+    rowid, when it last needed no merge. patience: multiplies the time for which the next round may make statements
+    wait.
     """
 
     tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
     refused: dict[str, Error] = field(default_factory=dict)
     ordered: dict[str, tuple[_Terms, int]] = field(default_factory=dict)
+    patience: float = 1
 
 
 class Round:

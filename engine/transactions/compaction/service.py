@@ -199,13 +199,10 @@ class Compactor:
         if not tables:
             return True
         try:
-            began_s = time.monotonic()
             steps.outwait_snapshots(partial(self._wait, LONGEST_WAIT_S))
-            waited_s = time.monotonic() - began_s
-            # The next snapshots are likely to last about as long as those.
-            limit_s = (
-                min(_SHORTEST_WAIT_S + 2 * waited_s, LONGEST_WAIT_S) if request is None else LONGEST_WAIT_S
-            )
+            # Statements wait while a step does, so only a shard whose rounds keep yielding gets more patience.
+            limit_s = LONGEST_WAIT_S if request else min(_SHORTEST_WAIT_S * history.patience, LONGEST_WAIT_S)
+            history.patience = 2 * limit_s / _SHORTEST_WAIT_S
             moves = round_.compact(tables, partial(self._wait, limit_s))
             while (took_s := self._step(moves, lambda: turn.changes == changes)) is not None:
                 if request is None:
@@ -215,6 +212,7 @@ class Compactor:
         except ShardBusyError:
             self.rounds["yielded"] += 1
             return False
+        history.patience = 1
         is_done = turn.changes == changes
         self.rounds["done" if is_done else "yielded"] += 1
         return is_done

@@ -147,6 +147,27 @@ def test_an_automatic_round_takes_no_step_once_optimize_has_begun(on_disk, monke
     assert (moved, compactor.moved_rows) == ([50], 200 if is_optimize_first else 250)
 
 
+@pytest.mark.usefixtures("small_steps")
+def test_scans_are_paused_for_longer_only_while_rounds_keep_yielding(on_disk, monkeypatch):
+    monkeypatch.setattr(service, "PERIOD_S", 600)
+    session, compactor, limits_s = on_disk.session(), on_disk.gateway.compactor, []
+    session.execute(f"{TABLE} SORTED BY (k)")
+
+    def never_drained(self, wait):
+        limits_s.append(wait.args[0])
+        raise steps.ShardBusyError
+
+    for start, yields in ((0, 7), (200, 1)):
+        for first in (start, start + 100):
+            session.execute(LOAD.format(first, first + 100))
+            session.execute("CHECKPOINT")
+        with monkeypatch.context() as busy:
+            busy.setattr(steps.ShardSteps, "free", never_drained)
+            assert not any(compactor._visit(0) for _ in range(yields))
+        assert compactor._visit(0)
+    assert limits_s == [0.25, 0.5, 1, 2, 4, 5, 5, 0.25]
+
+
 def test_an_update_of_the_sort_key_moves_its_row_to_the_end(on_disk):
     session = on_disk.session()
     for sql in (f"{TABLE} SORTED BY (k)", LOAD.format(0, 9), "UPDATE t SET k = -1 WHERE id = 3"):
