@@ -26,8 +26,6 @@ class ClientSession(Protocol):
 class PostgresClient(Protocol):
     """The members are those of `ClientState`."""
 
-    dropped_at_end: list[str]
-
     @property
     def session(self) -> ClientSession: ...
     @property

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, Notice
+from duckraft.engine.executor.settings import on_commit
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import first_word
@@ -20,7 +21,7 @@ from duckraft.engine.postgres.client_settings import ROUND_NUMERIC
 from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
 from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
 from duckraft.engine.transactions.transaction import State
-from duckraft.engine.types import Column, Parameters, quote_identifier
+from duckraft.engine.types import Column, Parameters
 
 from .statements.cursors import Cursors
 from .statements.session_settings import Saved, SessionSettings
@@ -60,8 +61,6 @@ class ClientState:
         self.statements: dict[str, Any] = {}
         """What the client has prepared by the protocol, by name; whoever keeps them there decides what they are."""
         self._savepoints: list[tuple[str, Saved]] = []
-        self.dropped_at_end: list[str] = []
-        """The temporary tables that end with the open transaction."""
         self.uses_tables = False
         """Whether the open transaction has run anything but definitions and questions about PostgreSQL's catalog."""
 
@@ -232,15 +231,10 @@ class ClientState:
                 self._savepoints.clear()
                 self.cursors.end_transaction(committed=before.committed)
                 self.settings.end_transaction(committed=before.committed)
-                self._drop_temporary()
+                if self.session.context.on_commit:  # The next statement may be described before it runs.
+                    self.session.set_aside()
+                    on_commit.catch_up(self.session.context)
         return self.settings.take_reported()
-
-    def _drop_temporary(self) -> None:
-        names, self.dropped_at_end = self.dropped_at_end, []
-        for name in names:
-            if name.lower() in self.session.context.temporaries:
-                # A ROLLBACK has taken it away already.
-                self.session.execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}")
 
     def close(self) -> None:
         """The client is gone."""

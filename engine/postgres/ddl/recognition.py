@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 
 from ...parser.edits import edited
@@ -17,48 +17,38 @@ from .extensions import find_extension
 from .indexes import find_alter_index, find_create_index
 from .sequences import find_drop_sequence, find_rename_sequence
 from .substitute_types import Substitute, find_type, with_substitute_types
-from .temporary_table import find_create_until_commit
 
 _Finder = Callable[[PostgresClient, str], Statement | None]
 
 
 def find_ddl(state: PostgresClient, verb: str, sql: str) -> Statement | None:
     """Return the emulation of a statement with this first word, or None if it needs none. Raises errors.Error."""
-    return _first(_FINDERS.get(verb, ()), state, sql)
+    return next(filter(None, (finder(state, sql) for finder in _FINDERS.get(verb, ()))), None)
 
 
-def _first(finders: Iterable[_Finder], state: PostgresClient, sql: str) -> Statement | None:
-    return next(filter(None, (finder(state, sql) for finder in finders)), None)
-
-
-def _find_table(finders: Iterable[_Finder], state: PostgresClient, sql: str) -> Statement | None:
-    """Ask the finders of CREATE TABLE or ALTER TABLE, after replacing the types that DuckDB lacks."""
+def _find_table(finder: _Finder, state: PostgresClient, sql: str) -> Statement | None:
+    """Ask the finder of CREATE TABLE or ALTER TABLE, after replacing the types that DuckDB lacks."""
     words = [lexeme.upper for lexeme in significant(sql)[:5]]
     if "TABLE" not in words:
         return None
     text = with_substitute_types(state, edited(sql, table_edits(sql)))
-    return _first(finders, state, text) or (
-        None if text == sql else Substitute(state, text, f"{words[0]} TABLE")
-    )
+    return finder(state, text) or (None if text == sql else Substitute(state, text, f"{words[0]} TABLE"))
 
 
 _FINDERS: dict[str, tuple[_Finder, ...]] = {
     "CREATE": (
-        partial(_find_table, (find_create_until_commit, find_create_table)),
+        partial(_find_table, find_create_table),
         find_create_index,
         find_extension,
         find_type,
     ),
     "DROP": (find_drop_sequence, find_extension, find_type),
-    "ALTER": (find_rename_sequence, partial(_find_table, (find_alter_table,)), find_alter_index, find_type),
+    "ALTER": (find_rename_sequence, partial(_find_table, find_alter_table), find_alter_index, find_type),
     "COMMENT": (find_type,),
 }
 
 
 _TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
-
-
-_PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
 
 
 _CONCURRENTLY = re.compile(r"(\s*drop\s+index\s+)concurrently(?=\s)", re.IGNORECASE)
@@ -85,4 +75,4 @@ def without_defaults(sql: str) -> str:
         return sql
     if found[1]:  # Blanks take its place, so that positions of errors are those in the client's text.
         sql = sql[: found.start(1)] + " " * len(found[1]) + sql[found.end(1) :]
-    return _PRESERVING.sub("", sql)
+    return sql

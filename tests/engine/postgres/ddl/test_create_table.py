@@ -124,3 +124,28 @@ def test_a_stored_column_is_computed(client: Client) -> None:
     assert client.rows("INSERT INTO a (b) VALUES (4) RETURNING twice, stored") == [(8, 3)]
     client.run("UPDATE a SET b = 5")
     assert client.rows("SELECT twice FROM a") == [(10,)]
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+def test_on_commit_drop_ends_a_table_with_its_transaction(client: Client, end: str) -> None:
+    client.run("CREATE TABLE t (a INTEGER)")
+    client.run("BEGIN")
+    client.run("CREATE TEMPORARY TABLE t2 (a FLOAT) ON COMMIT DROP")
+    client.run("INSERT INTO t2 VALUES (0.1)")
+    assert client.rows("SELECT a = 0.1::DOUBLE FROM t2") == [(True,)]
+    client.run(end)
+    assert client.error("SELECT * FROM t2").sqlstate == "42P01"
+    client.run("BEGIN")
+    client.run("CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1 AS b")
+    client.run(end)
+    assert [column.name for column in client.run("SELECT * FROM t").columns] == ["a"]
+
+
+def test_on_commit_drop_inside_a_string_is_left_alone(client):
+    client.run("CREATE TEMP TABLE t AS SELECT 'on commit drop' AS words")
+    assert client.rows("FROM t") == [("on commit drop",)]
+
+
+def test_on_commit_drop_outside_a_transaction_drops_the_table_at_once(client):
+    client.run("CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1 AS a")
+    assert client.error("FROM t").sqlstate == "42P01"
