@@ -226,7 +226,9 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
             for name in ("cluster", "commands", "dispatch", "executor", "gateway", "admin/system_tables")
         )
     ):
-        yield from file.lines_with(r"\bclassify\(")
+        yield from file.lines_with(
+            r"\bclassify\(|(name_of_target|parse_(explain|transaction|lock))\(statement\.text\)"
+        )
 
 
 def missing_docstring(file: File) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """CREATE DATABASE and DROP DATABASE: where they can be said, and by whom.
 
-Leaves to others: making and removing one (`gateway/services/databases.py`), the right to DEFINE (`permitting`).
+Leaves to others: making and removing one (`gateway/services/databases.py`), the right to DEFINE
+(`executor/privileges`).
 """
 
 from __future__ import annotations

@@ -49,7 +49,7 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
     """LOCK RESOURCE, UNLOCK RESOURCE, LOCK TABLE. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("lock statements take no parameters", sqlstate="42P02")
-    asked = parse_lock(statement.text)
+    asked = statement.lock
     match asked:
         case LockResource():
             token = _lock_resource(context, asked)

@@ -38,7 +38,6 @@ from ..parser.transaction import (
     SetConstraints,
     SetSession,
     SetTransaction,
-    parse_transaction,
 )
 from ..transactions.distributed.names import PREFIX
 from ..transactions.prepared import Owner
@@ -54,7 +53,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
     """A statement whose kind is TRANSACTION. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("transaction control statements take no parameters", sqlstate="42P02")
-    command = parse_transaction(statement.text)
+    command = statement.control
     match command:
         case Begin(modes):
             return _begin(context, modes)
@@ -84,7 +83,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
 
 def try_begin(context: Context, statement: Statement) -> Result | None:
     """Run a valid BEGIN, unless it would fail or wait for a lull."""
-    transactions, command = context.connections.transactions, parse_transaction(statement.text)
+    transactions, command = context.connections.transactions, statement.control
     can_begin = transactions.current is None and not transactions.shared.lulls
     return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
 

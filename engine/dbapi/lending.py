@@ -178,7 +178,7 @@ def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
     """Refuse a statement whose text is run later, by who may have no such variable."""
     is_definition = statement.kind is StatementKind.CREATE_DEFINITION
     if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
-        made = folded((name_of_target(statement.text) or ("",))[-1])
+        made = folded((statement.target or ("",))[-1])
         if made not in map(folded, frames):
             return
     if is_definition or (

@@ -19,7 +19,6 @@ from ..gateway.services.access_control import EMBEDDED
 from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.equalities import Equalities
-from ..parser.explain import parse_explain
 from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
 from ..parser.reader import Reader
@@ -108,7 +107,7 @@ def _spread(context: Context, statement: Statement) -> int:
     That is 1, unless each of them needs only one of the replication groups of a distributed table.
     """
     kind = statement.kind
-    if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze):
+    if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not statement.explain.analyze):
         return 0
     reader = Reader(statement.text)
     if reader.word(0) in ("DESCRIBE", "SHOW"):

@@ -20,7 +20,6 @@ from ..parser.literals import selects_literals
 from ..parser.names import folded, name_at
 from ..parser.statement import Statement
 from ..parser.table_lists import dropped_names
-from ..parser.target import name_of_target
 from .uncommitted_ddl import is_own, used_names
 
 if TYPE_CHECKING:
@@ -130,7 +129,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
         return
     names = {name for _, name in empty}
     if REFRESHING in statement.written or statement.kind is StatementKind.CREATE_TABLE:
-        names.discard(folded((name_of_target(statement.text) or ("",))[-1]))
+        names.discard(folded((statement.target or ("",))[-1]))
     for name in used_names(context, statement, names):
         if all(
             table.key in empty for table in context.gateway.catalog.listed_tables() if table.key[1] == name
@@ -165,7 +164,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
 
 def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
     """Of the tables that a statement may alter, drop, replace, or give a trigger."""
-    kind, what, name = statement.kind, statement.object_kind, name_of_target(statement.text)
+    kind, what, name = statement.kind, statement.object_kind, statement.target
     if kind is StatementKind.DROP and what == "SCHEMA":
         return [
             table.key

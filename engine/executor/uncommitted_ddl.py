@@ -35,7 +35,6 @@ from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
-from ..parser.target import name_of_target
 from ..storage.rows import HANDED_IN
 from ..transactions.transaction import State, Transaction
 from ..transactions.transactions import is_table_lock
@@ -260,7 +259,7 @@ def _check_is_there(context: Context, statement: Statement, catalog: Catalog) ->
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)
     names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]
-    if statement.kind in ROW_WRITES and (target := name_of_target(statement.text)):
+    if statement.kind in ROW_WRITES and (target := statement.target):
         names.append(target)
     for name in names:
         is_ours = not gateway.is_elsewhere(name) and name[-1].lower() not in context.temporaries

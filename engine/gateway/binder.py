@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import interruption
 from ..catalog.model import Table
@@ -19,6 +19,8 @@ from ..types import Column, Parameters
 
 if TYPE_CHECKING:
     from ..planner.planner import Planned
+
+_T = TypeVar("_T")
 
 _PLACES = frozenset({"query_location", "query_location_length", "location"})
 
@@ -182,7 +184,7 @@ class GatewayBinder:
         return _about_built_in[question]
 
 
-def _unless_wrong(ask: Callable[[], list[tuple[Any, ...]]]) -> list[tuple[Any, ...]] | None:
+def _unless_wrong(ask: Callable[[], _T]) -> _T | None:
     """What DuckDB answers; None if it finds a fault in the question. Raises QueryCanceledError."""
     try:
         return ask()

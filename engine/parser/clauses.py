@@ -19,10 +19,12 @@ from __future__ import annotations
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
 from .brackets import comma_spans
-from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .edits import blanked
+from .lexer import Kind, Lexeme, matching_parenthesis
 from .names import name_at
 from .on_commit import cut_on_commit
 from .sort_keys import SortColumn, SortKey
+from .words import Words
 
 _CLAUSE_STARTS = frozenset(
     {"SHARD", "SHARDS", "COLOCATE", "REPLICAS", "REPLICATION", "REFERENCE", "ON", "SORTED"}
@@ -108,8 +110,7 @@ class CreateTable:
 
     def without_storage(self, text: str) -> str:
         """The statement with blanks in the place of WITH (…)."""
-        start, end = self.storage
-        return text[:start] + " " * (end - start) + text[end:]
+        return blanked(text, [self.storage])
 
 
 def parse_create_table(text: str) -> CreateTable:
@@ -123,26 +124,24 @@ def parse_replication(text: str, index: int) -> str:
     Raises ProgrammingError 42601.
     """
     parser = ClauseParser(text, index)
-    mode = "" if parser.accept("DEFAULT") else parser.replication()
-    if parser.current.text:
-        raise parser.fail("the end of the statement")
+    mode = "" if parser.take("DEFAULT") else parser.replication()
+    parser.finish()
     return mode
 
 
 def parse_sort_change(text: str) -> SortKey | None:
     """Return the key of `ALTER TABLE … SET SORTED BY`, an empty one for RESET, or else None. Raises errors.Error."""
-    if "sorted" not in text.lower() or not (parser := ClauseParser(text)).accept("ALTER", "TABLE"):
+    if "sorted" not in text.lower() or not (parser := ClauseParser(text)).take("ALTER", "TABLE"):
         return None
-    parser.accept("IF", "EXISTS")
+    parser.take("IF", "EXISTS")
     _, parser.index = name_at(parser.lexemes, parser.index) or ((), 0)
-    if parser.accept("SET", "SORTED", "BY"):
+    if parser.take("SET", "SORTED", "BY"):
         key = parser.sort_key()
-    elif parser.accept("RESET", "SORTED", "BY"):
+    elif parser.take("RESET", "SORTED", "BY"):
         key = ()
     else:
         return None
-    if parser.current.text not in ("", ";"):
-        raise parser.fail("the end of the statement")
+    parser.finish()
     return key
 
 
@@ -152,73 +151,41 @@ def parse_sort_key(text: str) -> SortKey:
         return ()
     key = (parser := ClauseParser(f"({text})")).sort_key()
     if parser.current.text:
-        raise parser.fail("the end of the sort key")
+        raise parser.error("the end of the sort key")
     return key
 
 
-class ClauseParser:
-    """A cursor over the lexemes of one statement. Its methods raise ProgrammingError (42601)."""
+class ClauseParser(Words):
+    """This reads duckraft's clauses, and says in errors what it expected. Its methods raise ProgrammingError
+    (42601)."""
 
     def __init__(self, text: str, index: int = 0) -> None:
+        super().__init__(text, "")
         self.text = text
-        self.lexemes = significant(text)
         self.index = index
 
     @property
     def current(self) -> Lexeme:
-        if self.index < len(self.lexemes):
-            return self.lexemes[self.index]
-        return Lexeme(Kind.SYMBOL, "", len(self.text))
+        return self.next or Lexeme(Kind.SYMBOL, "", len(self.text))
 
-    def fail(self, wanted: str) -> ProgrammingError:
+    def error(self, wanted: str = "the end of the statement", /) -> ProgrammingError:
         found = f'"{self.current.text}"' if self.current.text else "end of input"
         return ProgrammingError(
             f"syntax error at {found}: expected {wanted}", sqlstate="42601", position=self.current.start + 1
         )
 
-    def accept(self, *words: str) -> bool:
-        """Step over these words (or symbols) if they come next."""
-        for offset, word in enumerate(words):
-            at = self.index + offset
-            if at >= len(self.lexemes):
-                return False
-            lexeme = self.lexemes[at]
-            if lexeme.upper != word and not (lexeme.kind is Kind.SYMBOL and lexeme.text == word):
-                return False
-        self.index += len(words)
-        return True
-
-    def expect(self, *words: str) -> None:
-        for word in words:
-            if not self.accept(word):
-                raise self.fail(word)
-
-    def identifier(self) -> str:
-        lexeme = self.current
-        if lexeme.kind not in (Kind.WORD, Kind.QUOTED):
-            raise self.fail("a name")
-        self.index += 1
-        return lexeme.identifier
-
     def number(self) -> int:
         lexeme = self.current
         if lexeme.kind is not Kind.NUMBER or not lexeme.text.isdigit():
-            raise self.fail("a whole number")
+            raise self.error("a whole number")
         self.index += 1
         return int(lexeme.text)
-
-    def qualified_name(self) -> tuple[str, ...]:
-        found = name_at(self.lexemes, self.index)
-        if found is None:
-            raise self.fail("a name")
-        parts, self.index = found
-        return parts
 
     def key_columns(self) -> tuple[str, ...]:
         """The parenthesis with the columns of a shard key."""
         self.expect("(")
         names: list[str] = []
-        while not names or self.accept(","):
+        while not names or self.take(","):
             names.append(self._key_column("shard"))
         self.expect(")")
         return tuple(names)
@@ -227,10 +194,10 @@ class ClauseParser:
         """Read the parenthesis after SORTED BY."""
         self.expect("(")
         key: list[SortColumn] = []
-        while not key or self.accept(","):
+        while not key or self.take(","):
             name = self._key_column("sort")
-            is_descending = not self.accept("ASC") and self.accept("DESC")
-            nulls_first = not self.accept("NULLS", "LAST") and self.accept("NULLS", "FIRST")
+            is_descending = not self.take("ASC") and self.take("DESC")
+            nulls_first = not self.take("NULLS", "LAST") and self.take("NULLS", "FIRST")
             key.append(SortColumn(name, is_descending, nulls_first))
         self.expect(")")
         return tuple(key)
@@ -239,40 +206,31 @@ class ClauseParser:
         start = self.current
         if start.kind in (Kind.STRING, Kind.NUMBER) or start.text in ("(", "-"):
             raise _expression_as_key(start, verb)
-        name = self.identifier()
+        name = self.name()
         if self.current.kind is Kind.SYMBOL and self.current.text not in (",", ")"):
             raise _expression_as_key(start, verb)
         return name
-
-    def names(self) -> tuple[str, ...]:
-        """A parenthesis with names parted by commas."""
-        self.expect("(")
-        names = [self.identifier()]
-        while self.accept(","):
-            names.append(self.identifier())
-        self.expect(")")
-        return tuple(names)
 
     def expressions(self) -> tuple[str, ...]:
         """A parenthesis of SQL expressions parted by commas, each as its text."""
         closing = matching_parenthesis(self.lexemes, self.index) if self.current.text == "(" else None
         if closing is None:
-            raise self.fail("a list of values in parentheses")
+            raise self.error("a list of values in parentheses")
         lexemes = self.lexemes
         spans = comma_spans(lexemes, self.index + 1, closing)
         found = [self.text[lexemes[first - 1].end : lexemes[end].start].strip() for first, end in spans]
         self.index = closing + 1
         if not found or not all(found):
-            raise self.fail("a value")
+            raise self.error("a value")
         return tuple(found)
 
     def create_table(self) -> CreateTable:
         self.expect("CREATE")
-        or_replace = self.accept("OR", "REPLACE")
-        temporary = self.accept("TEMP") or self.accept("TEMPORARY")
+        or_replace = self.take("OR", "REPLACE")
+        temporary = self.take("TEMP") or self.take("TEMPORARY")
         self.expect("TABLE")
         at = self.current.start + 1
-        if_not_exists = self.accept("IF", "NOT", "EXISTS")
+        if_not_exists = self.take("IF", "NOT", "EXISTS")
         if or_replace and if_not_exists:
             raise ProgrammingError(
                 "Cannot specify both OR REPLACE and IF NOT EXISTS within single create statement",
@@ -294,11 +252,11 @@ class ClauseParser:
         storage = self.storage_parameters()
         clause = self.clauses()
         query, query_start, with_data = None, 0, True
-        if self.accept("AS"):
+        if self.take("AS"):
             query_start = self.current.start
             query, with_data = self.query()
         elif self.current.text:
-            raise self.fail("SHARD BY, REFERENCE, COLOCATE WITH, AS or the end of the statement")
+            raise self.error("SHARD BY, REFERENCE, COLOCATE WITH, AS or the end of the statement")
         return CreateTable(
             or_replace,
             temporary,
@@ -316,7 +274,7 @@ class ClauseParser:
     def storage_parameters(self) -> tuple[int, int]:
         """Step over `WITH (fillfactor = 100, …)`, how PostgreSQL would store the rows: where it begins and ends."""
         start = self.current.start
-        if not self.accept("WITH"):
+        if not self.take("WITH"):
             return start, start
         self.expect("(")
         while True:
@@ -326,9 +284,9 @@ class ClauseParser:
                 raise ProgrammingError(
                     f'unrecognized parameter "{name}"', sqlstate="22023", position=at.start + 1
                 )
-            if self.accept("="):
+            if self.take("="):
                 self.index += 1
-            if not self.accept(","):
+            if not self.take(","):
                 break
         self.expect(")")
         return start, self.lexemes[self.index - 1].end
@@ -343,7 +301,7 @@ class ClauseParser:
         elif words[-2:] == ["WITH", "DATA"]:
             rest = rest[:-2]
         if not rest:
-            raise self.fail("a query")
+            raise self.error("a query")
         return self.text[rest[0].start : rest[-1].end], with_data
 
     def clauses(self) -> ShardClause:
@@ -375,10 +333,10 @@ class ClauseParser:
             fields["colocate_with"] = self.qualified_name()
         elif word == "REPLICATION":
             fields["replication"] = self.replication()
-        elif word == "ON" and self.accept("ALL", "NODES"):
+        elif word == "ON" and self.take("ALL", "NODES"):
             fields["on_all_nodes"] = True
         elif word == "ON":
-            kind = "nodes" if self.accept("NODES") else "groups"
+            kind = "nodes" if self.take("NODES") else "groups"
             if kind == "groups":
                 self.expect("GROUPS")
             fields[kind] = self.names()
@@ -392,45 +350,45 @@ class ClauseParser:
 
     def replication(self) -> str:
         """`SYNC`, `SEMI SYNC [(replicas)]` or `ASYNC`."""
-        if self.accept("SYNC"):
+        if self.take("SYNC"):
             return "sync"
-        if self.accept("ASYNC"):
+        if self.take("ASYNC"):
             return "async"
-        if not self.accept("SEMI_SYNC") and not self.accept("SEMI", "SYNC"):
-            raise self.fail("SYNC, SEMI SYNC (replicas), ASYNC")
-        if not self.accept("("):
+        if not self.take("SEMI_SYNC") and not self.take("SEMI", "SYNC"):
+            raise self.error("SYNC, SEMI SYNC (replicas), ASYNC")
+        if not self.take("("):
             return "semi sync"
         replicas = self.number()
         self.expect(")")
         return f"semi sync ({replicas})"
 
     def shard_by(self, fields: dict[str, object]) -> None:
-        if self.accept("HASH"):
+        if self.take("HASH"):
             fields.update(kind="hash", columns=self.key_columns())
-        elif self.accept("CONSISTENT", "HASH"):
+        elif self.take("CONSISTENT", "HASH"):
             fields.update(kind="consistent hash", columns=self.key_columns())
-        elif self.accept("RANGE"):
+        elif self.take("RANGE"):
             fields.update(kind="range", columns=self.key_columns())
             self.range_bounds(fields)
-        elif self.accept("DIRECTORY"):
+        elif self.take("DIRECTORY"):
             fields.update(kind="directory", columns=self.key_columns())
             self.directory_entries(fields)
-        elif self.accept("EVENLY"):
+        elif self.take("EVENLY"):
             fields.update(kind="spread")
         else:
-            raise self.fail("HASH, CONSISTENT HASH, RANGE, DIRECTORY or EVENLY")
+            raise self.error("HASH, CONSISTENT HASH, RANGE, DIRECTORY or EVENLY")
 
     def range_bounds(self, fields: dict[str, object]) -> None:
         """`(VALUES LESS THAN (10), (20), VALUES LESS THAN (30), MAXVALUE)`: the words may be left out."""
         self.expect("(")
         bounds: list[tuple[str, ...]] = []
         while True:
-            self.accept("VALUES", "LESS", "THAN")
-            if self.accept("MAXVALUE") or self.accept("(", "MAXVALUE", ")"):
+            self.take("VALUES", "LESS", "THAN")
+            if self.take("MAXVALUE") or self.take("(", "MAXVALUE", ")"):
                 fields["has_maxvalue"] = True
                 break
             bounds.append(self.expressions())
-            if not self.accept(","):
+            if not self.take(","):
                 break
         self.expect(")")
         fields["bounds"] = tuple(bounds)
@@ -439,7 +397,7 @@ class ClauseParser:
         self.expect("(")
         entries: list[DirectoryEntry] = []
         while True:
-            if self.accept("DEFAULT"):
+            if self.take("DEFAULT"):
                 self.expect("SHARD")
                 fields["default_shard"] = self.number()
             else:
@@ -447,7 +405,7 @@ class ClauseParser:
                 shard = self.number()
                 self.expect("VALUES")
                 entries.append(DirectoryEntry(shard, self.expressions()))
-            if not self.accept(","):
+            if not self.take(","):
                 break
         self.expect(")")
         fields["entries"] = tuple(entries)

@@ -3,7 +3,7 @@
 DuckDB's parser gives out trees of queries only; this reads every statement. Promises: it never fails. Common table
 expressions are left out where they are seen. It may take a word for a name that is none, such as `NULL` for a type:
 nothing is called so.
-Leaves to others: the first words of a definition, and what the names mean (`resolving`).
+Leaves to others: the first words of a definition, and what the names mean (`dispatch/name_resolution`).
 """
 
 from __future__ import annotations

@@ -91,9 +91,9 @@ class _Parser(ClauseParser):
         self.fields: dict[str, object] = {}
 
     def request(self) -> Request:
-        verb = next((verb for verb in Verb if self.accept(*verb.split())), None)
+        verb = next((verb for verb in Verb if self.take(*verb.split())), None)
         if verb is None:
-            raise self.fail("a resharding statement (see HELP)")
+            raise self.error("a resharding statement (see HELP)")
         if verb is Verb.STEP:
             return Request(verb)
         if verb in OF_TASKS:
@@ -104,39 +104,39 @@ class _Parser(ClauseParser):
             self.of_shards(verb)
         elif self.current.text not in ("", ";") and self.current.upper not in ("CHECK", "NOWAIT"):
             self.fields["table"] = self.qualified_name()
-        is_check = verb not in OF_TASKS and self.accept("CHECK")
-        is_nowait = not is_check and verb is not Verb.WAIT and self.accept("NOWAIT")
+        is_check = verb not in OF_TASKS and self.take("CHECK")
+        is_nowait = not is_check and verb is not Verb.WAIT and self.take("NOWAIT")
         end = self.lexemes[self.index - 1].end
-        self.accept(";")
+        self.take(";")
         if self.current.text:
-            raise self.fail("the end of the statement")
+            raise self.error("the end of the statement")
         return Request(verb, is_check=is_check, is_nowait=is_nowait, end=end, **self.fields)  # type: ignore[arg-type]
 
     def alteration(self) -> Verb:
-        self.fields["if_exists"] = self.accept("IF", "EXISTS")
+        self.fields["if_exists"] = self.take("IF", "EXISTS")
         self.fields["table"] = self.qualified_name()
         verb = self.of_bounds_or_entries()
         if verb is not None:
             return verb
         self.fields["clause"] = self.clauses()
-        self.fields["is_new"] = self.accept("AS", "NEW")
-        self.fields["cascades"] = self.accept("CASCADE")
-        if self.accept("REVERSIBLE"):
+        self.fields["is_new"] = self.take("AS", "NEW")
+        self.fields["cascades"] = self.take("CASCADE")
+        if self.take("REVERSIBLE"):
             self.expect("FOR")
             if self.current.kind is not Kind.STRING:
-                raise self.fail("a time such as '10min'")
+                raise self.error("a time such as '10min'")
             self.fields["reversible_ms"] = milliseconds(self.current.text[1:-1], "REVERSIBLE FOR")
             self.index += 1
         return Verb.ALTER
 
     def of_bounds_or_entries(self) -> Verb | None:
-        if self.accept("ADD", "VALUES") or self.accept("MOVE", "VALUES"):
+        if self.take("ADD", "VALUES") or self.take("MOVE", "VALUES"):
             self.fields["values"] = self.expressions()
             self.expect("TO", "SHARD")
             self.fields["numbers"] = (self.number(),)
             return Verb.MOVE_VALUES
         for verb in (Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND):
-            if self.accept(*verb.split()):
+            if self.take(*verb.split()):
                 self.fields["values"] = self.expressions()
                 if verb is Verb.MOVE_BOUND:
                     self.expect("TO")
@@ -151,13 +151,13 @@ class _Parser(ClauseParser):
             numbers.append(self.number())
         self.expect("OF")
         self.fields.update(numbers=tuple(numbers), table=self.qualified_name())
-        if verb is Verb.SPLIT and self.accept("AT"):
+        if verb is Verb.SPLIT and self.take("AT"):
             self.fields["values"] = self.expressions()
         if verb is Verb.MOVE or (verb is Verb.SPLIT and self.current.upper == "TO"):
             self.expect("TO")
             position = self.current.start + 1
-            if self.accept("GROUP"):
-                self.fields["clause"] = ShardClause(groups=(self.identifier(),), position=position)
+            if self.take("GROUP"):
+                self.fields["clause"] = ShardClause(groups=(self.name(),), position=position)
             else:
-                self.accept("NODE")
-                self.fields["clause"] = ShardClause(nodes=(self.identifier(),), position=position)
+                self.take("NODE")
+                self.fields["clause"] = ShardClause(nodes=(self.name(),), position=position)

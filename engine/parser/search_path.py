@@ -1,6 +1,7 @@
 """A search path: the schemas in which a name without one is looked for, and what a session tells of them.
 
-Leaves to others: whether the schemas are there (`executor/settings/paths.py`), what names mean by it (`resolving`).
+Leaves to others: whether the schemas are there (`executor/settings/paths.py`), what names mean by it
+(`dispatch/name_resolution`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A statement as a value: its text, and what that says it is.
+"""A `Statement` carries a text and what has been parsed of it, through all stages of dispatch.
 
-It is made once, where a text comes in, and read when something is first asked of it: what the session knows already
-runs without. Whoever runs a part of a statement, or puts it into other words, makes another one.
+Each part is parsed on first use, so a fast path pays only for the verb. Reading a part raises ProgrammingError if the
+text is malformed. Code that has only a text shares the parsers' results through `text_cache.py`.
 """
 
 from __future__ import annotations
@@ -9,8 +9,14 @@ from __future__ import annotations
 from functools import cached_property
 
 from .classify import Classified, StatementKind, classify, names_files
+from .explain import ExplainParts, parse_explain
+from .fingerprint import number_parameters
+from .insert import InsertParts, parse_insert
 from .lexer import first_word
+from .locking import LockStatement, parse_lock
 from .split import single_statement
+from .target import name_of_target
+from .transaction import TransactionStatement, parse_transaction
 
 
 class Statement:
@@ -40,8 +46,33 @@ class Statement:
 
     @cached_property
     def kind(self) -> StatementKind:
-        """Which road it takes."""
+        """It selects the handler."""
         return self._classified.kind
+
+    @cached_property
+    def target(self) -> tuple[str, ...] | None:
+        """The name of what it writes or defines, if any."""
+        return name_of_target(self.text)
+
+    @cached_property
+    def insert(self) -> InsertParts | None:
+        """The parts of an INSERT, with numbered parameters; None for any other statement."""
+        return parse_insert(number_parameters(self.text)) if self.kind is StatementKind.INSERT else None
+
+    @cached_property
+    def explain(self) -> ExplainParts:
+        """The options of an EXPLAIN."""
+        return parse_explain(self.text)
+
+    @cached_property
+    def control(self) -> TransactionStatement:
+        """What a transaction control statement says."""
+        return parse_transaction(self.text)
+
+    @cached_property
+    def lock(self) -> LockStatement:
+        """What a LOCK or UNLOCK says."""
+        return parse_lock(self.text)
 
     @property
     def object_kind(self) -> str:

@@ -50,13 +50,13 @@ class Words:
         """Step over these words. Raises ProgrammingError at the first that is another."""
         for word in words:
             if not self.take(word):
-                raise self.error()
+                raise self.error(word)
 
     def name(self) -> str:
         """Step over one name without qualifiers. Raises ProgrammingError."""
         lexeme = self.next
         if lexeme is None or lexeme.kind not in (Kind.WORD, Kind.QUOTED):
-            raise self.error()
+            raise self.error("a name")
         self.index += 1
         return lexeme.identifier
 
@@ -64,9 +64,18 @@ class Words:
         """Step over a name with its qualifiers. Raises ProgrammingError."""
         found = name_at(self.lexemes, self.index)
         if found is None:
-            raise self.error()
+            raise self.error("a name")
         self.index = found[1]
         return found[0]
+
+    def names(self) -> tuple[str, ...]:
+        """Step over a list such as `(a, "b")`. Raises ProgrammingError."""
+        self.expect("(")
+        names = [self.name()]
+        while self.take(","):
+            names.append(self.name())
+        self.expect(")")
+        return tuple(names)
 
     def string(self) -> str:
         """Step over a string between single quotes. Raises ProgrammingError."""
@@ -96,8 +105,8 @@ class Words:
             return 1
         return self.lexemes[min(self.index, len(self.lexemes) - 1)].start + 1
 
-    def error(self) -> ProgrammingError:
-        """That the next lexeme should not stand there."""
+    def error(self, _wanted: str = "", /) -> ProgrammingError:
+        """Return the error for the next lexeme. The usage takes the place of what was wanted there."""
         lexeme = self.next
         where = "at end of input" if lexeme is None else f'at or near "{lexeme.text}"'
         return ProgrammingError(

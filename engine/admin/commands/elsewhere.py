@@ -1,6 +1,6 @@
 """Commands that are statements of a kind of their own: their grammar, meaning and right, for help and the reference.
 
-Leaves to others: reading and doing them (`sql`, `running`).
+Leaves to others: reading and doing them (`parser`, `commands`).
 """
 
 from __future__ import annotations

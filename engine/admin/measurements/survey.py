@@ -1,4 +1,5 @@
-"""One picture of the database, for the rules of `balancing`: what all nodes have measured, and the sizes of all shards.
+"""One picture of the database, for the rules of `sharding/rebalancing`: what all nodes have measured, and the sizes of
+all shards.
 
 Promises: any node can make it. It takes two seconds for nodes and two for groups at most; who does not answer has no
 figures, and such a group counts as one without a primary. Trends are those of the primary, which surveys regularly;

@@ -24,7 +24,7 @@ from ...gateway.shards.names import user_table
 from ...monitoring.recorder import recording
 from ...parser.classify import StatementKind
 from ...parser.clauses import parse_create_table
-from ...parser.explain import AS_SQL, ExplainParts, parse_explain
+from ...parser.explain import AS_SQL, ExplainParts
 from ...parser.locking import without_row_locks
 from ...parser.statement import Statement
 from ...planner.costs import Costs
@@ -58,7 +58,7 @@ def explain(
     is_query = inner.kind is StatementKind.QUERY
     if statement.kind is StatementKind.EXPLAIN_ROUTE:
         return _explain_route(context, sessions, tables, inner, start, parameters) if is_query else None
-    parts = parse_explain(statement.text)
+    parts = statement.explain
     if inner.kind is StatementKind.CREATE_TABLE and not parts.analyze:
         create = parse_create_table(inner.text)
         parts = replace(parts, body_start=start + create.query_start)

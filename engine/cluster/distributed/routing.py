@@ -13,7 +13,6 @@ from ...gateway.columns import described_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb
-from ...parser.explain import parse_explain
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import parse_copy, parse_insert
 from ...parser.statement import Statement
@@ -67,7 +66,7 @@ def can_coordinate(context: Context, statement: Statement, footprint: Footprint)
     if footprint.is_known or is_primary(context):
         return True
     if statement.kind is StatementKind.EXPLAIN_ROUTE or (
-        statement.kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze
+        statement.kind is StatementKind.EXPLAIN and not statement.explain.analyze
     ):
         return True
     return not (footprint.locks_local or footprint.has_steps or _uses_sequence(context, statement))

@@ -23,7 +23,6 @@ from ...parser.literals import selects_literals
 from ...parser.locking import parse_row_locks
 from ...parser.resharding import parse_resharding
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -163,7 +162,7 @@ def _is_of_this_node(context: Context, statement: Statement) -> bool:
         return True
     if statement.kind is not StatementKind.CREATE_TABLE and is_about_temporary(context, statement.text):
         return True
-    target = name_of_target(statement.text)
+    target = statement.target
     if target is None or statement.kind is StatementKind.ACCESS:
         return False
     return is_elsewhere(context.gateway, statement.object_kind, target)

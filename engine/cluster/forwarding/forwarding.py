@@ -38,10 +38,9 @@ from ...gateway.setting_macros import reading_own
 from ...parser.advisory import AdvisoryAction, Scope, parse_advisory
 from ...parser.classify import ADMIN_WORDS, OF_THE_MOMENT, StatementKind
 from ...parser.consistency import Consistency
-from ...parser.explain import parse_explain
 from ...parser.fingerprint import number_parameters
 from ...parser.isolation import Isolation
-from ...parser.locking import LockResource, UnlockResource, parse_lock
+from ...parser.locking import LockResource, UnlockResource
 from ...parser.statement import Statement
 from ...parser.transaction import (
     Commit,
@@ -54,7 +53,6 @@ from ...parser.transaction import (
     Savepoint,
     SetConstraints,
     SetTransaction,
-    parse_transaction,
 )
 from ...storage.rows import HANDED_IN
 from ...transactions.transaction import State, Transaction
@@ -215,7 +213,7 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
         and transaction.isolation is Isolation.SERIALIZABLE
         and not transaction.has_written
         and own.shared.binds(transaction)
-        and isinstance(parse_transaction(statement.text), Commit)
+        and isinstance(statement.control, Commit)
         and not cluster.is_primary_still(TURN_S)
     ):
         own.roll_back()
@@ -232,7 +230,7 @@ def _run_on_replica(
     locks.lose(context)
     context.at_primary.check()
     if statement.kind is StatementKind.EXPLAIN:
-        start = parse_explain(statement.text).body_start
+        start = statement.explain.body_start
         executed = prepared_statements.unfolded(context, statement.text, start, parameters)
         if executed is not None:
             statement, parameters = statement.in_words(executed[0]), executed[1]
@@ -385,7 +383,7 @@ def _transact(
     here = partial(run_here, context, statement, parameters)
     if parameters is not None:
         return here()
-    command = parse_transaction(statement.text)
+    command = statement.control
     if transaction is None:
         ends_prepared = isinstance(command, EndPrepared)
         return _run_there(context, cluster, statement, None) if ends_prepared else here()
@@ -455,7 +453,7 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
     """The same result, after taking note of the locks that the session, not a transaction, now has there."""
     at_primary = context.at_primary
     if statement.kind is StatementKind.LOCK:
-        lock = parse_lock(statement.text)
+        lock = statement.lock
         if isinstance(lock, LockResource) and lock.ttl_ms is not None:
             rows = result.fetchall()
             context.lock_tokens[lock.name] = rows[0][0]

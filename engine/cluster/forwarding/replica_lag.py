@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from ...errors import OperationalError
 from ...executor.remote.failover_wait import is_refusal
 from ...parser.classify import StatementKind
-from ...parser.explain import parse_explain
 from ...parser.statement import Statement
 from .destination import Destination, destination_of
 from .fed_statements import reads_only_shared
@@ -33,7 +32,7 @@ def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there
         return place
     version = context.gateway.catalog.version
     needs_rows = place is Destination.READ and (
-        statement.kind is not StatementKind.EXPLAIN or parse_explain(statement.text).analyze
+        statement.kind is not StatementKind.EXPLAIN or statement.explain.analyze
     )
     if not is_there and not needs_rows:
         _wait_for_listing(context, cluster)

@@ -21,7 +21,6 @@ from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ...types import Parameters
@@ -65,7 +64,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
-        _note_text(context, (name_of_target(statement.text) or ("",))[-1], statement.text)
+        _note_text(context, (statement.target or ("",))[-1], statement.text)
     elif statement.kind is StatementKind.ALTER and is_about_temporary(context, statement.text):
         _note_text(
             context, significant(statement.text)[-1].identifier, statement.text
@@ -83,7 +82,7 @@ def _is_beside(context: Context, statement: Statement) -> bool:
         return True
     if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement.text):
         return True
-    name = name_of_target(statement.text) or ("",)
+    name = statement.target or ("",)
     return context.gateway.is_elsewhere(
         (*name, "") if statement.object_kind == "SCHEMA" and name[1:] else name
     )
@@ -91,7 +90,7 @@ def _is_beside(context: Context, statement: Statement) -> bool:
 
 def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
     """Run such a statement inside a transaction, whose ROLLBACK drops what it makes; other definitions stay."""
-    connections, name = context.connections, (name_of_target(statement.text) or ("",))[-1]
+    connections, name = context.connections, (statement.target or ("",))[-1]
     if statement.kind is StatementKind.CREATE_TABLE:
         run = partial(seeing_own, context, statement.text, run)
     if name.startswith(OUR_OWN):

@@ -14,7 +14,6 @@ from ...gateway.gateway import Gateway
 from ...gateway.shards.stub_tables import index_names
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
 
 
 def alter_in_groups(context: Context, table: Table, sql: str) -> None:
@@ -28,7 +27,7 @@ def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
     """Whether a statement drops a macro that shadows a built-in function."""
     if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
         return False
-    name = (name_of_target(statement.text) or ("",))[-1].lower()
+    name = (statement.target or ("",))[-1].lower()
     return gateway.has_macro(name) and name in native_names().scalars
 
 

@@ -28,7 +28,6 @@ from ...parser.lexer import significant
 from ...parser.references import references
 from ...parser.statement import Statement
 from ...parser.table_lists import dropped_names
-from ...parser.target import name_of_target
 from .alter import action_of, renamed_table
 from .distributed_tables import with_index
 from .objects import is_named_in_logs
@@ -57,7 +56,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
 
 
 def _own_scope(context: Context, statement: Statement) -> DdlScope:
-    gateway, name = context.gateway, name_of_target(statement.text) or ("",)
+    gateway, name = context.gateway, statement.target or ("",)
     words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
     kind = {StatementKind.ALTER: words[1:2], StatementKind.COMMENT: words[2:]}.get(statement.kind)
     about = statement.object_kind if kind is None else "".join(kind)

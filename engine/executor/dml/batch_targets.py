@@ -10,8 +10,7 @@ from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.unique_checks import takes_batches
 from ...lazy import regex
 from ...parser.classify import StatementKind
-from ...parser.fingerprint import number_parameters
-from ...parser.insert import InsertParts, parse_insert
+from ...parser.insert import InsertParts
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...storage.rows import HANDED_IN
@@ -45,9 +44,7 @@ def as_batch(
     # Rows that depend on the target's, such as max(id) + 1, must not be computed by two statements at once.
     if read is None or table.key in read:
         return targets
-    parts = (
-        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
-    )
+    parts = statement.insert
     if parts is not None and parts.resolves and not _resolves_on_shards(context, table, parts):
         return targets
     if table.is_reference and (table.is_distributed or (parts is not None and parts.is_values)):
@@ -59,9 +56,7 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     """Return the keys of the tables from which a load may take its rows; None if unknown, or if it is no load."""
     if statement.kind is StatementKind.COPY_FROM:
         return set()
-    parts = (
-        parse_insert(number_parameters(statement.text)) if statement.kind is StatementKind.INSERT else None
-    )
+    parts = statement.insert
     if parts is None or context.has_own_macros:
         return None
     catalog = context.gateway.placed

@@ -21,7 +21,6 @@ from ...parser.reader import Reader
 from ...parser.sequences import drawing_texts
 from ...parser.statement import Statement
 from ...parser.table_lists import on_one, truncated_names
-from ...parser.target import name_of_target
 from ...types import quote_identifier
 from ..context import Context
 
@@ -195,7 +194,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
 
 def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
     several = truncated_names(statement.text) if statement.kind is StatementKind.TRUNCATE else None
-    found = [gateway.find_placed(name) for name in several or [name_of_target(statement.text) or ()] if name]
+    found = [gateway.find_placed(name) for name in several or [statement.target or ()] if name]
     return list({table.key: table for table in found if table is not None}.values())
 
 

@@ -14,7 +14,6 @@ from ...catalog.capture import Key
 from ...errors import DataError, ProgrammingError
 from ...gateway.composed import at_position
 from ...parser.classify import StatementKind, begins_as_write
-from ...parser.explain import parse_explain
 from ...parser.isolation import Isolation
 from ...parser.lexer import Lexeme, significant
 from ...parser.references import Reference, Sort, references
@@ -86,7 +85,7 @@ def _first_result(
 
 
 def _query_start(statement: Statement) -> int:
-    return parse_explain(statement.text).body_start if statement.kind is StatementKind.EXPLAIN else 0
+    return statement.explain.body_start if statement.kind is StatementKind.EXPLAIN else 0
 
 
 def _relations(context: Context, lexemes: Sequence[Lexeme]) -> dict[Key, list[Reference]]:

@@ -203,7 +203,7 @@ def _check_one_name(lexemes: list[Lexeme]) -> None:
 
 
 def _index(checker: Checker, statement: Statement) -> None:
-    name = name_of_target(statement.text)
+    name = statement.target
     if not name or statement.kind is StatementKind.ALTER:
         raise _for_superusers(checker, statement, "INDEX")
     if statement.kind is StatementKind.COMMENT:

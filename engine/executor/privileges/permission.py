@@ -4,7 +4,7 @@ Promises: the program that embeds the database and superusers pay one comparison
 looked into, on every road: what it reads, changes, calls and defines. What cannot be looked into is refused (42501).
 Rights are those of the catalog in force when the statement begins: a REVOKE holds for the next one. That a statement
 may run is remembered for its shape (the text but for numbers and compared values) and the version of the catalog.
-Leaves to others: what rights there are (`access`), what each kind of statement needs (`permitting`).
+Leaves to others: what rights there are (`access`), what each kind of statement needs (`executor/privileges`).
 """
 
 from __future__ import annotations

@@ -6,10 +6,9 @@ from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
 from ...parser.advisory import parse_advisory
 from ...parser.dml import parse_change
-from ...parser.explain import parse_explain
 from ...parser.insert import without_conflict_target
 from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ...parser.locking import LockTable, parse_lock, without_row_locks
+from ...parser.locking import LockTable, without_row_locks
 from ...parser.names import name_at
 from ...parser.show import parse_shown_list
 from ...parser.statement import Statement
@@ -52,7 +51,7 @@ def row_locks(checker: Checker, statement: Statement) -> None:
 
 
 def explain(checker: Checker, statement: Statement) -> None:
-    checker.inner(statement.text[parse_explain(statement.text).body_start :])
+    checker.inner(statement.text[statement.explain.body_start :])
 
 
 def explain_route(checker: Checker, statement: Statement) -> None:
@@ -158,7 +157,7 @@ def prepared(checker: Checker, statement: Statement) -> None:
 
 
 def lock(checker: Checker, statement: Statement) -> None:
-    asked = parse_lock(statement.text)
+    asked = statement.lock
     if isinstance(asked, LockTable):
         for name in asked.tables:
             checker.judge.check_relation(in_database(name), TableRight.UPDATE)

@@ -3,7 +3,7 @@
 Promises: a setting of the session holds wherever its statements run, one of the instance for all sessions, as in
 DuckDB. None changes how the node replays its log or writes its files; a value that would do harm is refused.
 Leaves to others: which setting may reach what (`setting_classes.py`), those that duckraft keeps in DuckDB's place
-(`configuring`).
+(`emulated_settings.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Settings of DuckDB's that never reach it: duckraft does what they say, or says that they have no effect here.
 
 Promises: they take the values that DuckDB takes, and `current_setting()` and `duckdb_settings()` show them.
-Leaves to others: what the values do (the modules beside it, and `resolving`).
+Leaves to others: what the values do (the modules beside it, and `dispatch/name_resolution`).
 """
 
 from __future__ import annotations

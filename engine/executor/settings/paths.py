@@ -1,6 +1,6 @@
 """USE, SET schema and SET search_path. Promises: each schema that they name is there at that moment, as in DuckDB.
 
-Leaves to others: what names mean by the path (`resolving`). DuckDB's own paths stay as they are.
+Leaves to others: what names mean by the path (`dispatch/name_resolution`). DuckDB's own paths stay as they are.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the layers below `running` know of the jobs that table options cause."""
+"""What the layers below `commands` know of the jobs that table options cause."""
 
 from __future__ import annotations
 

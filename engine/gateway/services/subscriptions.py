@@ -1,4 +1,4 @@
-"""What the layers below `subscriber` may ask of it."""
+"""What the layers below `cdc` may ask of it."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """A statement in DuckDB's SQL that was made of one in another dialect, and the way back to the places in that.
 
-Leaves to others: what changes (`postgresql`).
+Leaves to others: what changes (`differences`).
 """
 
 from __future__ import annotations

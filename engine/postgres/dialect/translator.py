@@ -1,6 +1,6 @@
 """A statement of a session in PostgreSQL's dialect, in DuckDB's SQL.
 
-Leaves to others: what changes (`additions`, `operators`, `postgresql`).
+Leaves to others: what changes (`additions`, `operators`, `differences`).
 """
 
 from __future__ import annotations

@@ -106,7 +106,7 @@ def parse_copy(sql: str) -> CopyText | None:
             return None
         name = words.qualified_name()
         target = sql[words.lexemes[start].start : words.lexemes[words.index - 1].end]
-        columns = _names(words) if words.next is not None and words.next.text == "(" else None
+        columns = words.names() if words.next is not None and words.next.text == "(" else None
     direction = words.take_one("FROM", "TO")
     if direction is None or not words.take("STDIN" if direction == "FROM" else "STDOUT"):
         return None
@@ -124,16 +124,6 @@ def parse_copy(sql: str) -> CopyText | None:
     words.finish()
     options = _options(given.values, is_in=direction == "FROM")
     return CopyText(direction == "FROM", name, target, columns, query, options, condition)
-
-
-def _names(words: Words) -> tuple[str, ...]:
-    """`(a, "b")`."""
-    words.expect("(")
-    names = [words.name()]
-    while words.take(","):
-        names.append(words.name())
-    words.expect(")")
-    return tuple(names)
 
 
 def _string(words: Words) -> str:
@@ -158,7 +148,7 @@ def _new_options(words: Words, given: _Given) -> None:
         name = words.name().lower()
         value: Any = None
         if words.next is not None and words.next.text == "(":
-            value = _names(words)
+            value = words.names()
         elif words.take("*"):
             value = (ALL_COLUMNS,)
         elif words.next is not None and words.next.text not in (",", ")"):

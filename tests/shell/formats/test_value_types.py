@@ -24,7 +24,7 @@ from duckraft.shell.formats.value_types import ValueType, parse_type
         ("TUPLE(INTEGER, FLOAT)", ValueType("TUPLE", (ValueType("INTEGER"), ValueType("FLOAT")))),
         ("ENUM('a,b', 'it''s')", ValueType("ENUM")),
         ("TIMESTAMP WITH TIME ZONE", ValueType("TIMESTAMP WITH TIME ZONE")),
-        ('"NULL"', ValueType('"NULL"')),
+        ('"NULL"', ValueType("NULL")),
     ],
 )
 def test_a_type_name_is_taken_apart(text: str, expected: ValueType) -> None:

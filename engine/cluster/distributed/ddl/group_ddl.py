@@ -34,7 +34,7 @@ _ALTERS = frozenset({StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementK
 def affected_tables(context: Context, statement: Statement) -> list[GroupedTable]:
     """The existing distributed tables that DDL other than CREATE TABLE may alter or drop."""
     gateway, catalog, kind = context.gateway, context.gateway.catalog, statement.object_kind
-    name = name_of_target(statement.text) or ("",)
+    name = statement.target or ("",)
     if kind == "TRIGGER" or statement.is_temporary or gateway.is_elsewhere(name):
         return []
     if uncovers_built_in(gateway, statement):

@@ -16,16 +16,14 @@ from ....parser.bodies import expanded_call, qualified, view_query
 from ....parser.classify import ROW_WRITES, StatementKind
 from ....parser.clauses import parse_create_table
 from ....parser.copy_to import parse_copy_to
-from ....parser.explain import parse_explain
 from ....parser.fingerprint import number_parameters
 from ....parser.lexer import significant
-from ....parser.locking import LockTable, parse_lock, without_row_locks
+from ....parser.locking import LockTable, without_row_locks
 from ....parser.names import folded, name_at, object_name
 from ....parser.references import References, Sort, references
 from ....parser.sequences import draws
 from ....parser.statement import Statement
 from ....parser.table_lists import dropped_names, truncated_names
-from ....parser.target import name_of_target
 
 _HAS_TARGET = ROW_WRITES | {
     StatementKind.COPY_FROM,
@@ -60,7 +58,7 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
             names = (dropped_names if is_drop else truncated_names)(statement.text) or ()
             return [one for name in names if (one := find(context, name)) is not None]
         case StatementKind.LOCK:
-            asked = parse_lock(statement.text)
+            asked = statement.lock
             locked = asked.tables if isinstance(asked, LockTable) else ()
             return [one for name in locked if (one := find(context, name)) is not None]
         case StatementKind.CHECKPOINT:  # VACUUM, ANALYZE and OPTIMIZE
@@ -82,13 +80,13 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
 def explained(statement: Statement) -> Statement:
     """The statement that an EXPLAIN is about."""
     is_route = statement.kind is StatementKind.EXPLAIN_ROUTE
-    start = statement.body_start if is_route else parse_explain(statement.text).body_start
+    start = statement.body_start if is_route else statement.explain.body_start
     return Statement(statement.text[start:])
 
 
 def target_of(context: Context, statement: Statement) -> GroupedTable | None:
     """The table over groups that a statement changes or defines, if it is about one."""
-    name = name_of_target(statement.text)
+    name = statement.target
     return None if name is None else find(context, name)
 
 

@@ -182,8 +182,7 @@ def _error_position(context: Context, statement: Statement, parameters: Paramete
     try:
         yield
     except ProgrammingError as error:
-        is_insert = statement.kind is StatementKind.INSERT
-        parts = parse_insert(number_parameters(statement.text)) if is_insert else None
+        parts = statement.insert
         if parts is None or parts.is_values or parts.prefix:
             raise
         query = Composed(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))

@@ -28,7 +28,6 @@ from ....parser.transaction import (
     Rollback,
     RollbackTo,
     Savepoint,
-    parse_transaction,
 )
 from ....transactions.distributed.names import PREFIX, others_of, public_name
 from ....transactions.distributed.steps import HOME
@@ -55,13 +54,13 @@ def is_about_groups(context: Context, statement: Statement) -> bool:
         return True
     if not context.gateway.catalog.grouped or context.client.node:
         return False
-    return isinstance(parse_transaction(statement.text), Prepare | HoldSnapshot)
+    return isinstance(statement.control, Prepare | HoldSnapshot)
 
 
 def _prepared_name(context: Context, statement: Statement) -> str | None:
     """The internal name of the distributed transaction that a statement ends, if any. Only the primary knows it."""
     names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
-    command = parse_transaction(statement.text) if names else None
+    command = statement.control if names else None
     return names.get(command.name) if isinstance(command, EndPrepared) else None
 
 
@@ -69,7 +68,7 @@ def transact(context: Context, statement: Statement) -> Result:
     """Run a statement about the session's transaction, wherever that is. Raises errors.Error."""
     sessions, transaction = sessions_of(context), context.connections.transactions.explicit
     is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
-    match parse_transaction(statement.text):
+    match statement.control:
         case Commit(chain) if transaction is not None and is_active:
             _end(context, sessions, transaction, partial(commit_groups, context, sessions, transaction))
             if chain:

@@ -15,7 +15,7 @@ from ....parser.classify import StatementKind
 from ....parser.lexer import significant
 from ....parser.names import name_at
 from ....parser.statement import Statement
-from ....parser.target import name_of_target, start_of_target
+from ....parser.target import start_of_target
 from ..alter import action_of
 from ..renewed_indexes import tables_naming
 from ..table_options import sets_options
@@ -31,7 +31,7 @@ _KEEPS_VALUES = (
 
 def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], bool]:
     """The tables, and whether the statement may take their names, or rows or values of theirs."""
-    name = name_of_target(statement.text)
+    name = statement.target
     if not name or gateway.is_elsewhere(name):
         return [], False
     words = [lexeme.upper for lexeme in significant(statement.text)[:3]]

@@ -2,7 +2,7 @@
 
 They are available to every client of the PostgreSQL protocol, in either dialect, and to every session in PostgreSQL's
 dialect. The edits themselves are in `catalog_queries.py`, the catalog's contents in `pg_catalog`, and syntax that both
-dialects accept with different meanings in `postgresql`.
+dialects accept with different meanings in `differences`.
 """
 
 from __future__ import annotations
