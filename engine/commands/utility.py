@@ -16,15 +16,12 @@ from ..gateway.results.result import Result, columns_of
 from ..parser.classify import OF_THE_MOMENT, StatementKind
 from ..parser.copy_to import parse_copy_to
 from ..parser.lexer import first_word, significant
-from ..parser.names import name_at
+from ..parser.maintenance import Maintenance
 from ..parser.show import parse_shown_list
 from ..parser.statement import Statement
-from ..parser.words import Words
 from ..storage import duck
 from ..transactions.compaction.service import Request
 from ..types import Parameters
-
-_VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -89,72 +86,51 @@ def prepared(context: Context, statement: Statement, parameters: Parameters) -> 
     sql = statement.text
     from ..executor import prepared_statements as family
 
-    verb = significant(sql)[0].upper
+    verb = statement.verb
     if verb == "EXECUTE":
         return family.run_prepared(context, sql, parameters)
     return family.prepare(context, sql) if verb == "PREPARE" else family.deallocate(context, sql)
 
 
-def is_full_checkpoint(sql: str) -> bool:
-    """Whether a statement is a checkpoint of this database, rather than of an attached one."""
-    lexemes = significant(sql) if "checkpoint" in sql.lower() else []
-    match [(lexeme.string or lexeme.identifier).lower() for lexeme in lexemes]:
-        case (
-            ["checkpoint", *name]
-            | ["force", "checkpoint", *name]
-            | ["call", "checkpoint" | "force_checkpoint", "(", *name, ")"]
-        ):
-            return name in ([], [HOME])
-    return False
-
-
-def is_full_vacuum(sql: str) -> bool:
-    """Return whether a statement is a VACUUM that names no table."""
-    words = [lexeme.upper for lexeme in significant(sql)] if "vacuum" in sql.lower() else []
-    return words[:1] == ["VACUUM"] and _VERBS.issuperset(words)
+def database_maintenance(statement: Statement) -> str:
+    """Return the verb of a maintenance statement that applies to all of this database, or else an empty string."""
+    parsed = statement.maintenance
+    return parsed.verb if parsed is not None and parsed.database in ("", HOME) else ""
 
 
 def checkpoint(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
-    lexemes = significant(statement.text)
-    verb = lexemes[0].upper
-    if verb == "OPTIMIZE":
-        return _optimize(context, statement.text)
-    if is_full_checkpoint(statement.text):
-        context.gateway.transactions.checkpoint()
+    gateway, parsed = context.gateway, statement.maintenance
+    if database_maintenance(statement) == "CHECKPOINT":
+        gateway.transactions.checkpoint()
         return Result((), "CHECKPOINT")
-    if "CHECKPOINT" in (lexeme.upper for lexeme in lexemes[:2]):
-        return gateway_statement(context, statement, parameters)
-    at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper not in _VERBS), len(lexemes))
-    found = name_at(lexemes, at)
-    table = context.gateway.find_table(found[0]) if found is not None else None
-    if table is None:
-        result = gateway_statement(context, statement, parameters)
-        if is_full_vacuum(statement.text):
-            _compact(context, context.gateway.catalog.tables.keys())
-        return result
-    with context.gateway.write_lock:
-        for number in table.homes:
-            duck.execute(context.connections.shard(number), statement.text, parameters)
-    if verb == "VACUUM":
-        _compact(context, {table.key})
-    return Result((), verb)
+    if parsed is not None and parsed.table:
+        return _maintain_table(context, statement, parsed, parameters)
+    result = gateway_statement(context, statement, parameters)
+    if database_maintenance(statement) == "VACUUM":
+        _compact(context, gateway.catalog.tables.keys())
+    return result
 
 
-def _optimize(context: Context, sql: str) -> Result:
-    words = Words(sql, "OPTIMIZE TABLE name")
-    words.expect("OPTIMIZE", "TABLE")
-    position, name = words.position, words.qualified_name()
-    words.finish()
-    if (table := context.gateway.find_table(name)) is None:
+def _maintain_table(
+    context: Context, statement: Statement, parsed: Maintenance, parameters: Parameters
+) -> Result:
+    if (table := context.gateway.find_table(parsed.table)) is None:
+        if parsed.verb != "OPTIMIZE":
+            return gateway_statement(context, statement, parameters)
         raise ProgrammingError(
-            f"""table "{".".join(name)}" does not exist""",
+            f"""table "{".".join(parsed.table)}" does not exist""",
             sqlstate="42P01",
             hint="Views, temporary and attached tables cannot be optimized.",
-            position=position,
+            position=parsed.position,
         )
-    _compact(context, {table.key}, "OPTIMIZE")
-    return Result((), "OPTIMIZE")
+    if parsed.verb != "OPTIMIZE":
+        with context.gateway.write_lock:
+            for number in table.homes:
+                duck.execute(context.connections.shard(number), statement.text, parameters)
+    if parsed.verb in ("VACUUM", "OPTIMIZE"):
+        _compact(context, {table.key}, parsed.verb)
+    return Result((), parsed.verb)
 
 
 def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = "VACUUM") -> None:
@@ -175,7 +151,7 @@ def called(context: Context, sql: str) -> Result | None:
     name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
     if name in ("enable_profiling", "disable_profiling"):
         return profiling.call(context, sql, lexemes)
-    if name and is_full_checkpoint(sql):
+    if name and database_maintenance(Statement(sql)):
         context.gateway.transactions.checkpoint()
         return Result((), "CALL")
     return None

@@ -6,15 +6,14 @@ no rows, and stay allowed. The checks raise errors.Error.
 
 from __future__ import annotations
 
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
 from ..catalog.uncommitted import committed_options
 from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.sessions import Client
+from ..parser.alter import SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
-from ..parser.clauses import parse_sort_change
 from ..parser.lexer import significant
 from ..parser.literals import selects_literals
 from ..parser.names import folded, name_at
@@ -144,17 +143,17 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
 def _check_mirrors(context: Context, statement: Statement) -> None:
     """Columns of a mirror may be altered while the subscription is disabled or has stopped."""
     catalog = context.gateway.catalog
-    if context.is_subscriber or not catalog.subscriptions or parse_sort_change(statement.text) is not None:
+    if context.is_subscriber or not catalog.subscriptions or statement.alteration.action in SORT_ACTIONS:
         return
-    words = [lexeme.upper for lexeme in significant(statement.text)]
-    keeps_table = statement.kind is StatementKind.ALTER and ("RENAME", "TO") not in pairwise(words)
+    keeps_table = statement.kind is StatementKind.ALTER and statement.alteration.action is not Action.RENAME
     for key in _keys(context, statement):
         if (owner := catalog.subscription_of(key)) is None:
             continue
         can_be_allowed = keeps_table and key in owner.keys
         if owner.is_active or not can_be_allowed:
             raise ProgrammingError(
-                f'cannot {words[0].lower()} this object because subscription "{owner.name}" maintains table "{key[1]}"',
+                f'cannot {statement.verb.lower()} this object because subscription "{owner.name}" '
+                f'maintains table "{key[1]}"',
                 sqlstate="2BP01",
                 hint=f"Run ALTER SUBSCRIPTION {owner.name} DISABLE first."
                 if can_be_allowed

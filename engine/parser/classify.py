@@ -15,7 +15,7 @@ from ..lazy import dataclass
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locking import may_lock_rows
-from .names import name_at
+from .names import after_condition, name_at
 from .text_cache import by_text
 from .writable_ctes import changes_within
 
@@ -286,7 +286,7 @@ def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
         return False  # A cursor may be called so.
     if first != "ALTER":
         return _BEGIN_OF_TASKS[first] in ("", *words[1:2])
-    found = name_at(lexemes, 4 if words[2:4] == ["IF", "EXISTS"] else 2)
+    found = name_at(lexemes, after_condition(lexemes, 2))
     if words[1:2] != ["TABLE"] or found is None:
         return False
     action, *rest = words[found[1] :] or [""]
@@ -454,5 +454,4 @@ def _classify_prepare(lexemes: list[Lexeme]) -> Classified:
 
 
 def _if_exists(lexemes: list[Lexeme], index: int) -> bool:
-    words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
-    return words[:2] == ["IF", "EXISTS"] or words == ["IF", "NOT", "EXISTS"]
+    return after_condition(lexemes, index) > index

@@ -18,10 +18,10 @@ from __future__ import annotations
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from .alter import SORT_ACTIONS, Action, parse_alter
 from .brackets import comma_spans
 from .edits import blanked
 from .lexer import Kind, Lexeme, matching_parenthesis
-from .names import name_at
 from .on_commit import cut_on_commit
 from .sort_keys import SortColumn, SortKey
 from .words import Words
@@ -131,16 +131,11 @@ def parse_replication(text: str, index: int) -> str:
 
 def parse_sort_change(text: str) -> SortKey | None:
     """Return the key of `ALTER TABLE … SET SORTED BY`, an empty one for RESET, or else None. Raises errors.Error."""
-    if "sorted" not in text.lower() or not (parser := ClauseParser(text)).take("ALTER", "TABLE"):
+    alteration = parse_alter(text)
+    if alteration.action not in SORT_ACTIONS or alteration.object_kind != "TABLE":
         return None
-    parser.take("IF", "EXISTS")
-    _, parser.index = name_at(parser.lexemes, parser.index) or ((), 0)
-    if parser.take("SET", "SORTED", "BY"):
-        key = parser.sort_key()
-    elif parser.take("RESET", "SORTED", "BY"):
-        key = ()
-    else:
-        return None
+    parser = ClauseParser(text, alteration.arguments_at)
+    key = parser.sort_key() if alteration.action is Action.SET_SORT_KEY else ()
     parser.finish()
     return key
 

@@ -23,7 +23,7 @@ from ..types import Column
 from .brackets import arguments
 from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
-from .names import folded, name_at
+from .names import after_condition, folded, name_at
 from .reader import Reader
 
 POSTGRESQL = "postgresql"
@@ -256,9 +256,8 @@ def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
     words = [lexeme.upper for lexeme in lexemes]
     if "TABLE" not in words[:5]:
         return
-    start = words.index("TABLE") + 1
-    while start < len(words) and words[start] in ("IF", "NOT", "EXISTS", "ONLY"):
-        start += 1
+    start = after_condition(lexemes, words.index("TABLE") + 1)
+    start += words[start : start + 1] == ["ONLY"]
     found = name_at(lexemes, start)
     if found is None:
         return

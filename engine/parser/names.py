@@ -9,7 +9,6 @@ from ..errors import NotSupportedError
 from .lexer import Kind, Lexeme, significant
 
 _ASCII = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
-_BETWEEN = frozenset({"IF", "NOT", "EXISTS"})
 
 
 def folded(name: str) -> str:
@@ -42,17 +41,24 @@ def name_at(lexemes: Sequence[Lexeme], index: int) -> tuple[tuple[str, ...], int
     return None
 
 
+def after_condition(lexemes: Sequence[Lexeme], index: int) -> int:
+    """Return the index after IF [NOT] EXISTS, if that begins at `index`. IF or EXISTS alone is a name."""
+    words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
+    return index + (3 if words == ["IF", "NOT", "EXISTS"] else 2 if words[:2] == ["IF", "EXISTS"] else 0)
+
+
 def object_name(text: str, kind: str) -> tuple[str, ...]:
     """The name behind `CREATE … kind [IF NOT EXISTS]` or `DROP … kind [IF EXISTS]`; `("",)` if there is none.
 
     kind: the last word before the name, in upper case.
     """
-    lexemes = [lexeme for lexeme in significant(text) if lexeme.upper not in _BETWEEN]
+    lexemes = significant(text)
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper == kind:
-            found = name_at(lexemes, index + 1)
-            strings = [
-                one.string for one in lexemes[index + 1 : index + 2] if one.string
-            ]  # DuckDB takes one, too.
-            return found[0] if found is not None else (*strings, "")[:1]
+            at = after_condition(lexemes, index + 1)
+            if (found := name_at(lexemes, at)) is not None:
+                return found[0]
+            return (
+                "".join(one.string or "" for one in lexemes[at : at + 1]),
+            )  # DuckDB accepts a string too.
     return ("",)

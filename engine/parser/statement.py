@@ -8,13 +8,16 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from .alter import Alteration, parse_alter
 from .classify import Classified, StatementKind, classify, names_files
 from .explain import ExplainParts, parse_explain
 from .fingerprint import number_parameters
 from .insert import InsertParts, parse_insert
-from .lexer import first_word
+from .lexer import first_word, significant
 from .locking import LockStatement, parse_lock
+from .maintenance import Maintenance, parse_maintenance
 from .split import single_statement
+from .table_lists import drop_cascades
 from .target import name_of_target
 from .transaction import TransactionStatement, parse_transaction
 
@@ -73,6 +76,32 @@ class Statement:
     def lock(self) -> LockStatement:
         """What a LOCK or UNLOCK says."""
         return parse_lock(self.text)
+
+    @cached_property
+    def alteration(self) -> Alteration:
+        """The parts of an ALTER. Any other statement has none."""
+        return parse_alter(self.text) if self.verb == "ALTER" else Alteration(self.text)
+
+    @cached_property
+    def maintenance(self) -> Maintenance | None:
+        """What a CHECKPOINT, VACUUM, ANALYZE or OPTIMIZE says; None for any other statement."""
+        return parse_maintenance(self.text)
+
+    @cached_property
+    def cascades(self) -> bool:
+        """Whether it is a DROP with CASCADE."""
+        return self.kind is StatementKind.DROP and drop_cascades(self.text)
+
+    @cached_property
+    def commented_kind(self) -> str:
+        """The word after COMMENT ON; empty for any other statement."""
+        lexemes = significant(self.text) if self.kind is StatementKind.COMMENT else []
+        return lexemes[2].upper if len(lexemes) > 2 else ""
+
+    @property
+    def targets_index(self) -> bool:
+        """Whether it drops or comments on an index, and so does not name the table that it changes."""
+        return (self.object_kind if self.kind is StatementKind.DROP else self.commented_kind) == "INDEX"
 
     @property
     def object_kind(self) -> str:

@@ -12,6 +12,7 @@ from ..errors import NotSupportedError
 from ..types import quote_identifier
 from .lexer import Lexeme, significant
 from .names import name_at
+from .target import start_of_target
 
 _LISTED = re.compile(r"\s*(?:drop|truncate)\s[^;]*,", re.IGNORECASE)
 _BEHIND: tuple[list[str], ...] = (
@@ -53,8 +54,15 @@ def restarts_identity(sql: str) -> bool:
 
 def dropped_names(sql: str) -> list[Name] | None:
     """The tables that a DROP TABLE [IF EXISTS] names; None if it is written in another way."""
-    lexemes = [lexeme for lexeme in significant(sql) if lexeme.upper not in ("IF", "EXISTS")]
-    return _names(lexemes, 2, _BEHIND_DROP)
+    lexemes = significant(sql)
+    return _names(lexemes, start_of_target(lexemes), _BEHIND_DROP)
+
+
+def drop_cascades(sql: str) -> bool:
+    """Return whether a DROP ends with the keyword CASCADE, rather than with an object of that name."""
+    lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
+    rest = lexemes[start_of_target(lexemes) :]
+    return len(rest) > 1 and rest[-1].upper == "CASCADE" and rest[-2].text not in (".", ",")
 
 
 def one_by_one(sql: str) -> Sequence[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .brackets import find_word
 from .lexer import Lexeme, significant
-from .names import name_at
+from .names import after_condition, name_at
 
 _DEFINING = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
 _BEFORE_KIND = frozenset(
@@ -84,8 +84,5 @@ def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:
             at += 1
         at += 2 if words[at : at + 2] in (["MACRO", "TABLE"], ["FUNCTION", "TABLE"]) else 1
         at += words[start] == "REFRESH" and words[at : at + 1] == ["CONCURRENTLY"]
-        for condition in (["IF", "NOT", "EXISTS"], ["IF", "EXISTS"]):
-            if words[at : at + len(condition)] == condition:
-                return at + len(condition)
-        return at
+        return after_condition(lexemes, at)
     return start

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ..lazy import dataclass
 from ..types import quote_identifier
-from .names import name_at
+from .names import after_condition, name_at
 from .reader import Reader
 from .writable_ctes import common_names, with_common
 
@@ -103,11 +103,7 @@ def _head(reader: Reader) -> tuple[str, tuple[str, ...], int, int, int] | None:
     index = reader.find(0, "TRIGGER")
     if index is None:
         return None
-    index += 1
-    for condition in (["IF", "NOT", "EXISTS"], ["IF", "EXISTS"]):
-        if [reader.word(index + at) for at in range(len(condition))] == condition:
-            index += len(condition)
-    name = name_at(reader.lexemes, index)
+    name = name_at(reader.lexemes, after_condition(reader.lexemes, index + 1))
     on = None if name is None else reader.find(name[1], "ON")
     table = None if on is None else name_at(reader.lexemes, on + 1)
     if name is None or on is None or table is None:

@@ -15,7 +15,7 @@ from ...commands.ddl.drawn_columns import drawn_column
 from ...commands.ddl.user_types import written_out
 from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
-from ...commands.utility import is_full_checkpoint, is_full_vacuum
+from ...commands.utility import database_maintenance
 from ...errors import Error, Notice, SerializationError
 from ...executor.admission import admit
 from ...executor.context import Context
@@ -69,9 +69,9 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
         and (result := _run_ddl(context, statement, parameters, run_here)) is not None
     ):
         return result
-    if (is_vacuum := is_full_vacuum(statement.text)) or is_full_checkpoint(statement.text):
+    if (verb := database_maintenance(statement)) in ("VACUUM", "CHECKPOINT"):
         result = run_here(statement, parameters)
-        _maintain_groups(context, "VACUUM" if is_vacuum else "CHECKPOINT")
+        _maintain_groups(context, verb)
         return result
     return _read(context, statement, parameters, run_here)
 

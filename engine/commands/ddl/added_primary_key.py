@@ -13,35 +13,35 @@ from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import children_of, indexes_of, keys_of, text_of
+from ...parser.alter import Action, Alteration
 from ...parser.clauses import parse_create_table
-from ...parser.lexer import Lexeme, matching_parenthesis
+from ...parser.constraints import unique_keys_in
 from ...parser.sequences import draws
 from ...sharding import SpreadStrategy
 from .tables import rebuild_table
 
 
 def add_primary_key(
-    gateway: Gateway, connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]
+    gateway: Gateway, connections: SessionConnections, table: Table, alteration: Alteration
 ) -> bool:
     """Run an ALTER that adds a primary key to a table that is spread evenly. Returns whether it was one.
 
-    rest: what stands behind the table's name. Raises errors.Error. A table that has what would not come along (indexes,
+    Raises errors.Error. A table that has what would not come along (indexes,
     foreign keys, generated columns, defaults that draw from a sequence) stays where it is (`altered_keys.py`).
     """
-    words = [lexeme.upper for lexeme in rest]
-    start = 3 if words[:2] == ["ADD", "CONSTRAINT"] else 1
-    if not isinstance(table.strategy, SpreadStrategy) or words[start : start + 2] != ["PRIMARY", "KEY"]:
+    if alteration.action is not Action.ADD_CONSTRAINT or not isinstance(table.strategy, SpreadStrategy):
         return False
-    opening = start + 2
-    closing = matching_parenthesis(rest, opening) if opening < len(rest) else None
-    if closing is None or closing != len(rest) - 1 or table.primary_key or table.is_distributed:
+    item = alteration.item
+    is_plain_key = item[-1].text == ")" and any(
+        key.is_primary and key.end == item[-1].end for key in unique_keys_in(item)
+    )
+    if not is_plain_key or table.primary_key or table.is_distributed:
         return False
     columns = _columns(gateway, table)
     if columns is None or _has_foreign_keys(gateway, table):
         return False
-    constraint = sql[rest[1].start : rest[closing].end]
     shards = f"SHARDS {table.strategy.shard_count}"
-    rebuild_table(gateway, connections, table, f"{columns[:-1]}, {constraint})", shards)
+    rebuild_table(gateway, connections, table, f"{columns[:-1]}, {alteration.sql(item)})", shards)
     return True
 
 

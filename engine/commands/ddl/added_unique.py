@@ -9,17 +9,13 @@ Leaves to others: running it between what drops the other indexes and what makes
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ...catalog.model import Table
 from ...gateway.composed import Composed
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
-from ...parser.constraints import UniqueClause, is_of_table, unique_in
-from ...parser.lexer import Lexeme
+from ...parser.alter import Action, Alteration
+from ...parser.constraints import UniqueClause, unique_in
 from ...types import quote_identifier
-
-_BEFORE_ITEM = frozenset({"ADD", "COLUMN", "IF", "NOT", "EXISTS"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,19 +37,10 @@ class AddedUnique:
         return [_without(statement, self.clause), made] if self.adds_column else [made]
 
 
-def added_unique(table: Table, rest: Sequence[Lexeme]) -> AddedUnique | None:
-    """The unique key that an ALTER TABLE adds, if it is one. rest: what stands behind the table's name."""
-    item = item_added(rest)
-    clause = None if item is None else unique_in(item)
-    return None if item is None or clause is None else AddedUnique(table, clause, not is_of_table(item))
-
-
-def item_added(rest: Sequence[Lexeme]) -> list[Lexeme] | None:
-    """The column or constraint that an ALTER TABLE adds, as in a CREATE TABLE; None if it is another ALTER."""
-    if not rest or rest[0].upper != "ADD":
-        return None
-    start = next((at for at, lexeme in enumerate(rest) if lexeme.upper not in _BEFORE_ITEM), len(rest))
-    return list(rest[start:]) or None
+def added_unique(table: Table, alteration: Alteration) -> AddedUnique | None:
+    """Return the unique key that an ALTER TABLE adds, if any."""
+    clause = unique_in(alteration.item) if alteration.item else None
+    return None if clause is None else AddedUnique(table, clause, alteration.action is Action.ADD_COLUMN)
 
 
 def _without(statement: Composed, clause: UniqueClause) -> Composed:

@@ -29,12 +29,13 @@ from ...gateway.shards.names import shard_table
 from ...gateway.shards.shapes import shape_on
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...gateway.views import make_definition
+from ...parser.alter import OPTION_ACTIONS, Action, Alteration, parse_alter
 from ...parser.clauses import parse_replication, parse_sort_change
 from ...parser.declared_types import as_duckdb
-from ...parser.lexer import Lexeme, significant
-from ...parser.names import folded, name_at
+from ...parser.lexer import significant
+from ...parser.names import folded
 from ...parser.sequences import draws, on_shards
-from ...parser.target import find_target, name_of_target, start_of_target
+from ...parser.target import find_target, name_of_target
 from ...sharding import KeyColumn
 from ...storage import duck
 from ...types import INTEGER_TYPES, Column, quote_identifier
@@ -56,7 +57,7 @@ from .replication_mode import set_mode
 from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
 from .sort_keys import altered_sort_key, check_sort_key
-from .table_options import check_keeps_ttl_column, set_options, set_view_options, sets_options
+from .table_options import check_keeps_ttl_column, set_options, set_view_options
 from .table_rebuild import rebuilt
 from .volatile_defaults import filled_column
 
@@ -68,14 +69,19 @@ _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 def alter(context: Context, sql: str) -> Result:
     """Run an ALTER. The caller holds the write lock. Raises errors.Error."""
     gateway, connections = context.gateway, context.connections
-    lexemes, name = significant(sql), name_of_target(sql) or ("",)
-    kind = lexemes[1].upper if len(lexemes) > 1 else ""
+    written = parse_alter(sql)
+    kind, name = written.object_kind, written.table or ("",)
     text, declared = as_duckdb(sql)
     if kind == "SEQUENCE":
         return alter_sequence(gateway, connections, text)
     table = gateway.find_listed(name)
-    if table is None and kind == "VIEW" and sets_options(action_of(sql)) and (view := _view(gateway, name)):
-        set_view_options(context, view, sql, action_of(sql))
+    if (
+        table is None
+        and kind == "VIEW"
+        and written.action in OPTION_ACTIONS
+        and (view := _view(gateway, name))
+    ):
+        set_view_options(context, view, written)
         return Result((), "ALTER VIEW")
     if table is None:
         return _alter_other(gateway, connections, text, name)
@@ -83,18 +89,18 @@ def alter(context: Context, sql: str) -> Result:
         raise ProgrammingError(
             "Can only modify table with ALTER TABLE statement",
             sqlstate="42809",
-            position=lexemes[1].start + 1,
+            position=significant(sql)[1].start + 1,
         )
-    if sets_options(action := action_of(sql)):
-        set_options(context, table, sql, action)
+    if written.action in OPTION_ACTIONS:
+        set_options(context, table, written)
         return Result((), "ALTER TABLE")
-    rest = action_of(text)
-    if add_primary_key(gateway, connections, table, text, rest) or alter_constraint(
-        context, table, text, rest
+    alteration = parse_alter(text)
+    if add_primary_key(gateway, connections, table, alteration) or alter_constraint(
+        context, table, alteration
     ):
         return Result((), "ALTER TABLE")
     table = gateway.catalog.table_of(table.key)
-    if _keeps_labels(gateway, table, text, rest):
+    if _keeps_labels(gateway, table, alteration):
         _record_enum_name(gateway, table, text)
         return Result((), "ALTER TABLE")
     text, keys = _checked(context, table, sql if table.is_distributed else text)
@@ -116,38 +122,29 @@ def check_alter(context: Context, sql: str) -> None:
         _checked(context, table, sql)
 
 
-def action_of(sql: str) -> list[Lexeme]:
-    """What follows the name in an ALTER TABLE or VIEW; nothing for other statements."""
-    lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
-    is_alter = [lexeme.upper for lexeme in lexemes[:2]] in (["ALTER", "TABLE"], ["ALTER", "VIEW"])
-    found = name_at(lexemes, start_of_target(lexemes)) if is_alter else None
-    return [] if found is None else lexemes[found[1] :]
-
-
 def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
     """As `altered_keys`. Refuses what each shard would accept, but the table as a whole cannot."""
     check_sort_key(context.gateway, table, parse_sort_change(sql) or ())
-    sql, keys = altered_keys(table, sql, action_of(sql))
+    sql, keys = altered_keys(table, parse_alter(sql))
     keys.before(context.gateway.catalog, table)
-    rest = action_of(as_duckdb(sql)[0])
-    for changed in (keys.dropped, keys.retyped, *(renamed_column(rest) or ())[:1]):
+    alteration = parse_alter(as_duckdb(sql)[0])
+    for changed in (keys.dropped, keys.retyped, *(alteration.renamed_column or ())[:1]):
         check_keeps_ttl_column(context.gateway.catalog, table, changed)
     for key in table.shard_key:
-        is_retyped = key.lower() == keys.retyped and not keeps_type(table, rest)
-        if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), rest)):
+        is_retyped = key.lower() == keys.retyped and not keeps_type(table, alteration)
+        if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), alteration)):
             raise _cannot_change_key(table, key)
-    if (name := renamed_table(rest)) is not None and name.lower() != table.name.lower():
+    if (name := alteration.renamed_table) is not None and name.lower() != table.name.lower():
         check_name(context.gateway, table.schema, name, or_replace=False)
-    _check_draws(context.connections, sql, rest)
+    _check_draws(context.connections, parse_alter(sql))
     return sql, keys
 
 
-def _keeps_labels(gateway: Gateway, table: Table, sql: str, rest: list[Lexeme]) -> bool:
+def _keeps_labels(gateway: Gateway, table: Table, alteration: Alteration) -> bool:
     """Returns whether an ALTER TABLE gives a column an enum with the labels that it has, so that no shard changes."""
-    words = [lexeme.upper for lexeme in rest]
-    types = {(name, kind) for name, (_, kind) in declared_enums(gateway, sql).items()}
+    types = {(name, kind) for name, (_, kind) in declared_enums(gateway, alteration.text).items()}
     is_same = any((folded(column.name), column.type) in types for column in table.columns)
-    return is_same and words[0] == "ALTER" and "USING" not in words
+    return is_same and alteration.action is Action.SET_TYPE and alteration.using is None
 
 
 def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
@@ -172,37 +169,35 @@ def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -
 def _alter_shards(
     context: Context, table: Table, sql: str, keys: AlteredKeys, declared: Mapping[str, str]
 ) -> None:
-    gateway, connections, rest = context.gateway, context.connections, action_of(sql)
-    words = [lexeme.upper for lexeme in rest]
+    gateway, connections, alteration = context.gateway, context.connections, parse_alter(sql)
     if (sort_key := parse_sort_change(sql)) is not None:
         gateway.catalogs.publish(gateway.catalog.with_table(replace(table, sort_key=sort_key)))
         return
-    if words[:2] == ["SET", "REPLICATION"]:
-        set_mode(
-            gateway, table, parse_replication(sql, significant(sql).index(rest[1]) + 1), rest[1].start + 1
-        )
+    if alteration.action is Action.SET_REPLICATION:
+        at = alteration.arguments_at
+        set_mode(gateway, table, parse_replication(sql, at), significant(sql)[at - 1].start + 1)
         return
-    if keeps_type(table, rest) and not Collations(lambda: connections.reader(None)).has(table):
+    if keeps_type(table, alteration) and not Collations(lambda: connections.reader(None)).has(table):
         columns = with_declared(table.columns, table.columns, declared)
         if columns != table.columns:
             gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
         return
-    checked = with_checked_conversion(gateway, connections, table, sql, rest)
+    checked = with_checked_conversion(gateway, connections, table, alteration)
     statements = {
         home: [_on_shard(gateway, checked, table, number)] for number, home in enumerate(table.placements)
     }
-    if (name := renamed_table(rest)) is not None:
+    if (name := alteration.renamed_table) is not None:
         _rename_table(gateway, connections, table, name, statements)
         return
-    renamed = renamed_column(rest)
+    renamed = alteration.renamed_column
 
     def catalog_after(writers: Writers) -> Catalog:
         connection = writers[table.placements[0]].connection
         catalog = keys.before(gateway.catalog, table)
         changed = _reread(connection, catalog.tables[table.key], renamed)
         changed = replace(changed, columns=with_declared(changed.columns, table.columns, declared, renamed))
-        changed = replace(changed, constraint_names=names_after(gateway, connection, table, rest))
-        if words[0] == "DROP":
+        changed = replace(changed, constraint_names=names_after(gateway, connection, table, alteration))
+        if alteration.action in (Action.DROP_COLUMN, Action.DROP_CONSTRAINT):
             changed = with_keys_in_place(gateway, connection, changed)
         if not set(table.columns) <= set(changed.columns):
             changed = with_indexes_rebound(gateway, changed, renamed)
@@ -212,8 +207,8 @@ def _alter_shards(
         return catalog if renamed is None else with_column_renamed(catalog, changed, *renamed)
 
     before = gateway.catalog.version
-    filled = filled_column(gateway, table, rest)
-    unique = added_unique(table, rest)
+    filled = filled_column(gateway, table, alteration)
+    unique = added_unique(table, alteration)
     change_indexed(
         gateway,
         connections,
@@ -223,7 +218,7 @@ def _alter_shards(
         filled=filled,
         renamed=renamed,
         unique=unique,
-        rebuild=lambda: rebuilt(gateway, table, sql, rest),
+        rebuild=lambda: rebuilt(gateway, table, alteration),
     )
     gateway.views.show_since(before)
 
@@ -270,30 +265,12 @@ def _rename_table(
     gateway.views.show_since(before)
 
 
-def renamed_column(rest: list[Lexeme]) -> tuple[str, str] | None:
-    """(old, new) of `RENAME [COLUMN] old TO new`, for a column of the table itself, not a field inside one."""
-    parts = [lexeme for lexeme in rest[1:] if lexeme.upper != "COLUMN" or len(rest) < 5]
-    if len(parts) == 3 and rest[0].upper == "RENAME" and parts[1].upper == "TO":
-        return parts[0].identifier, parts[2].identifier
-    return None
-
-
-def renamed_table(rest: list[Lexeme]) -> str | None:
-    """The new name of `RENAME TO new`."""
-    return rest[2].identifier if [one.upper for one in rest[:-1]] == ["RENAME", "TO"] else None
-
-
-def keeps_type(table: Table, rest: list[Lexeme]) -> bool:
+def keeps_type(table: Table, alteration: Alteration) -> bool:
     """Whether it is `ALTER name TYPE VARCHAR(n)` of a column of texts, which have no length here."""
-    words = [lexeme.text.upper() for lexeme in rest]
-    column = 2 if words[1:2] == ["COLUMN"] else 1
-    if words[column + 1 : column + 3] == ["SET", "DATA"]:
-        del words[column + 1 : column + 3]
-    if words[:1] != ["ALTER"] or words[column + 1 : column + 2] != ["TYPE"]:
-        return False
-    name = rest[column].identifier.lower()
+    name = alteration.column_of(Action.SET_TYPE)
+    kind = " ".join(lexeme.text.upper() for lexeme in alteration.type)
     is_text = any(known.name.lower() == name and known.type == "VARCHAR" for known in table.columns)
-    return is_text and _TEXT.fullmatch(" ".join(words[column + 2 :])) is not None
+    return is_text and alteration.using is None and _TEXT.fullmatch(kind) is not None
 
 
 def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] | None) -> Table:
@@ -324,30 +301,29 @@ def with_columns(
     )
 
 
-def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
+def _check_draws(connections: SessionConnections, alteration: Alteration) -> None:
     """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
-    if not draws(sql):
+    if not draws(sql := alteration.text):
         return
-    words = [lexeme.upper for lexeme in rest]
-    at = next((index for index in range(len(words)) if words[index : index + 2] == ["SET", "DEFAULT"]), None)
-    if words[:1] != ["ALTER"] or at is None:
+    if alteration.action is not Action.SET_DEFAULT or not alteration.expression:
         raise NotSupportedError(
             "cannot allocate sequence values for existing rows",
             hint="Add the column without the default, then use ALTER … SET DEFAULT nextval(…) for new rows.",
         )
-    start = rest[at + 1].end
+    start = alteration.expression[0].start
     bound = Composed((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
     execute(connections.gateway, bound)
 
 
-def _only_widens(table: Table, name: str, rest: list[Lexeme]) -> bool:
+def _only_widens(table: Table, name: str, alteration: Alteration) -> bool:
     """Whether an ALTER … TYPE of an integer or enum column keeps its values: it has no USING but a cast."""
-    at = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
-    using = [lexeme.identifier.lower() for lexeme in rest[at + 1 :]]
-    is_cast = using in ([], [name]) or (
-        using[:2] == [name, "::"] and using[2:] == [rest[at - 1].identifier.lower()]
+    kind = [lexeme.identifier.lower() for lexeme in alteration.type[-1:]]
+    is_cast = [lexeme.identifier.lower() for lexeme in alteration.expression] in (
+        [],
+        [name],
+        [name, "::", *kind],
     )
-    may_be_integer = _NO_INTEGER.isdisjoint(lexeme.upper for lexeme in rest[3:at])
+    may_be_integer = _NO_INTEGER.isdisjoint(lexeme.upper for lexeme in alteration.type)
     return (
         is_cast
         and may_be_integer
@@ -374,7 +350,7 @@ def _alter_other(
     if view is None:
         duck.execute(connection, sql)
         return Result((), "ALTER")
-    new_name = significant(sql)[-1].identifier
+    new_name = parse_alter(sql).new_name
 
     def catalog_after() -> Catalog:
         texts = duck.rows(

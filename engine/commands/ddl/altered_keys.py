@@ -27,12 +27,11 @@ from ...gateway.shards.definitions import constraint_called, constraints_of, def
 from ...gateway.shards.names import shard_table, user_table
 from ...gateway.shards.stub_tables import defining_table
 from ...lazy import dataclass
-from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, is_of_table, unique_keys_in
+from ...parser.alter import Action, Alteration
+from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, unique_keys_in
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
-from ...parser.words import Words
 from ...types import quote_identifier
-from .added_unique import item_added
 from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to, without_keys_on
@@ -140,50 +139,32 @@ class AlteredKeys:
         return any(name.lower() == self.retyped for name in columns)
 
 
-def altered_keys(table: Table, sql: str, rest: Sequence[Lexeme]) -> tuple[str, AlteredKeys]:
-    """An ALTER TABLE of a column as the shards get it, and what it does to keys. Raises errors.Error.
-
-    rest: what stands behind the table's name.
-    """
-    words = [lexeme.upper for lexeme in rest]
-    item = item_added(rest)
-    if item is not None:
-        return _of_added(table, sql, item, may_be_there="EXISTS" in words[:5])
-    at = next((at for at in range(1, len(rest)) if words[at] not in ("COLUMN", "IF", "EXISTS")), None)
-    if at is None or words[1] == "CONSTRAINT":
-        return sql, AlteredKeys()
-    name = rest[at].identifier.lower()
-    if words[0] == "DROP" and words[at + 1 :] in ([], ["CASCADE"], ["RESTRICT"]):
-        return sql, AlteredKeys(dropped=name, cascades=words[-1] == "CASCADE")
-    if words[0] == "ALTER" and "TYPE" in words[at + 1 : at + 4]:
-        return sql, AlteredKeys(retyped=name)
-    is_primary = any(
-        key.kind is KeyKind.PRIMARY and name in columns_in(table, key) for key in table.unique_keys
-    )
-    if words[0] == "ALTER" and words[at + 1 :] == ["DROP", "NOT", "NULL"] and is_primary:
-        raise ProgrammingError(f'column "{rest[at].identifier}" is in a primary key', sqlstate="42P16")
-    return sql, AlteredKeys()
+def altered_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
+    """Return an ALTER TABLE as the shards get it, and what it does to keys. Raises errors.Error."""
+    if alteration.item:
+        return _of_added(table, alteration)
+    nullable = alteration.column_of(Action.DROP_NOT_NULL)
+    if any(key.kind is KeyKind.PRIMARY and nullable in columns_in(table, key) for key in table.unique_keys):
+        raise ProgrammingError(f'column "{alteration.path[0]}" is in a primary key', sqlstate="42P16")
+    dropped, retyped = map(alteration.column_of, (Action.DROP_COLUMN, Action.SET_TYPE))
+    return alteration.text, AlteredKeys(dropped=dropped, retyped=retyped, cascades=alteration.cascades)
 
 
-def alter_constraint(context: Context, table: Table, sql: str, rest: Sequence[Lexeme]) -> bool:
-    """Run an ALTER TABLE that adds a key for duckraft to keep, drops or renames a constraint. Whether it was one.
-
-    rest: what stands behind the table's name. Raises errors.Error.
-    """
-    if not rest:
-        return False
-    item = item_added(rest)
-    if item is not None and is_of_table(item):
-        return _add(context, table, item)
-    words = Words(sql, "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name | RENAME CONSTRAINT name TO name")
-    words.index = next(at for at, lexeme in enumerate(words.lexemes) if lexeme.start == rest[0].start)
-    if words.take("DROP", "CONSTRAINT"):
-        return _drop(context, table, words)
-    return words.take("RENAME", "CONSTRAINT") and _rename(context.gateway, table, words)
+def alter_constraint(context: Context, table: Table, alteration: Alteration) -> bool:
+    """Add, drop or rename a constraint. Returns False if the shards must run the statement. Raises errors.Error."""
+    match alteration.action:
+        case Action.ADD_CONSTRAINT:
+            return _add(context, table, alteration.item)
+        case Action.DROP_CONSTRAINT:
+            return _drop(context, table, alteration)
+        case Action.RENAME_CONSTRAINT:
+            return _rename(context.gateway, table, alteration.path[0], alteration.new_name)
+    return False
 
 
-def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool) -> tuple[str, AlteredKeys]:
-    if is_of_table(item):
+def _of_added(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
+    sql, item = alteration.text, alteration.item
+    if alteration.action is Action.ADD_CONSTRAINT:
         return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
     foreign, all_unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
     unique = [clause for clause in all_unique if is_kept(table, clause)]
@@ -191,7 +172,9 @@ def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool)
         (clause.start, clause.end) for clause in unique
     ]
     sql = blanked(sql, spans + [clause.timing for clause in all_unique])
-    if may_be_there and item[0].identifier.lower() in (column.name.lower() for column in table.columns):
+    if alteration.is_conditional and item[0].identifier.lower() in (
+        column.name.lower() for column in table.columns
+    ):
         return sql, AlteredKeys()
     if any(clause.is_primary for clause in unique):
         _check_has_no_primary(table)
@@ -246,16 +229,14 @@ def _key_called(table: Table, name: str) -> UniqueKey | None:
     return (by_name | {key.name.lower(): key for key in keys}).get(name.lower())
 
 
-def _drop(context: Context, table: Table, words: Words) -> bool:
-    gateway = context.gateway
-    may_be_missing = words.take("IF", "EXISTS")
-    name = words.name()
-    cascade = words.take_one("RESTRICT", "CASCADE") == "CASCADE"
-    words.finish()
+def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
+    gateway, name = context.gateway, alteration.path[0]
 
     def unneeded(columns: Sequence[str]) -> Catalog:
         unique = {column.lower() for column in columns}
-        return without_keys_on(gateway.catalog, table, unique.__eq__, f'"{name}"', cascade=cascade)
+        return without_keys_on(
+            gateway.catalog, table, unique.__eq__, f'"{name}"', cascade=alteration.cascades
+        )
 
     foreign = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
     if foreign != table.foreign_keys:
@@ -273,18 +254,15 @@ def _drop(context: Context, table: Table, words: Words) -> bool:
         if catalog is not gateway.catalog:
             gateway.views.publish(catalog)
         return False  # The table has to be altered itself.
-    if not drop_unique_index(context, table, name) and not may_be_missing:
+    if not drop_unique_index(context, table, name) and not alteration.is_conditional:
         raise _missing(table, name)
     return True
 
 
-def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
-    before = words.name()
-    words.expect("TO")
+def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
     with gateway.asking(about_rows=False) as connection:
         names = [one.name for one in constraints_of(connection, table)]
-    after = free_name(table, words.name(), "", names)
-    words.finish()
+    after = free_name(table, new_name, "", names)
 
     def named(name: str) -> str:
         return after if name.lower() == before.lower() else name

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 from itertools import repeat
 
@@ -10,10 +10,9 @@ from ...catalog.model import Table
 from ...gateway.gateway import Gateway
 from ...gateway.shards.declarations import local_constraints
 from ...gateway.shards.definitions import constraints_of
+from ...parser.alter import Alteration
 from ...parser.constraints import names_in
-from ...parser.lexer import Lexeme
 from ...storage import duck
-from .added_unique import item_added
 
 
 def some_names(names: Iterable[str]) -> tuple[str, ...]:
@@ -23,18 +22,17 @@ def some_names(names: Iterable[str]) -> tuple[str, ...]:
 
 
 def names_after(
-    gateway: Gateway, connection: duck.Connection, table: Table, rest: Sequence[Lexeme]
+    gateway: Gateway, connection: duck.Connection, table: Table, alteration: Alteration
 ) -> tuple[str, ...]:
-    """The names after an ALTER TABLE. connection: one that sees the table as it is now. rest: behind its name."""
-    item = item_added(rest)
-    added = [] if item is None else names_in(item)
+    """The names after an ALTER TABLE. connection: one that sees the table as it is now."""
+    added = names_in(alteration.item) if alteration.item else []
     if not table.constraint_names and not any(added):
         return ()
     with gateway.asking() as before:
         texts = [one.text for one in constraints_of(before, table)]
     now = [one.text for one in constraints_of(connection, table)]
     known = [*table.constraint_names, *repeat("", len(texts) - len(table.constraint_names))]
-    if len(now) == len(texts) and item is None:
+    if len(now) == len(texts) and not alteration.item:
         return some_names(known)  # Texts may have changed with the name of a column.
     named, new = dict(zip(texts, known, strict=True)), iter(added)
     return some_names(named[text] if text in named else next(new, "") for text in now)

@@ -14,9 +14,8 @@ from ...executor.uncommitted_ddl import all_committed
 from ...gateway.connections import SessionConnections
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
-from ...parser.lexer import significant
 from ...parser.statement import Statement
-from ...parser.table_lists import dropped_names
+from ...parser.table_lists import drop_cascades, dropped_names
 from ...parser.target import name_of_target
 from ...storage import duck
 from ...types import Parameters, quote_identifier
@@ -92,8 +91,7 @@ def _drop(context: Context, sql: str, kind: str, *, if_exists: bool) -> Result:
         others = [name for name, table in zip(names, tables, strict=True) if table is None]
         _drop_others(connections, others, if_exists=if_exists)
     if ours:
-        cascade = any(lexeme.upper == "CASCADE" for lexeme in significant(sql)[-2:])
-        drop_tables(gateway, ours, cascade=cascade)
+        drop_tables(gateway, ours, cascade=drop_cascades(sql))
     return Result((), "DROP TABLE")
 
 

@@ -19,7 +19,6 @@ from ...gateway.connections.table_locks import DdlScope
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
-from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
@@ -65,10 +64,8 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
         _note_text(context, (statement.target or ("",))[-1], statement.text)
-    elif statement.kind is StatementKind.ALTER and is_about_temporary(context, statement.text):
-        _note_text(
-            context, significant(statement.text)[-1].identifier, statement.text
-        )  # Its new name, perhaps.
+    elif statement.alteration.renamed_table and is_about_temporary(context, statement.text):
+        _note_text(context, statement.alteration.new_name, statement.text)
     return result
 
 

@@ -22,13 +22,14 @@ from ...gateway.composed import at_position
 from ...gateway.connections.table_locks import Uses
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
-from ...parser.brackets import outermost
+from ...parser.alter import Action, Alteration
+from ...parser.brackets import find_word, outermost
 from ...parser.determinism import instants
+from ...parser.edits import blanked
 from ...parser.lexer import Lexeme, significant
-from ...parser.names import name_at
 from ...parser.sequences import draws
 from ...parser.statement import Statement
-from ...parser.target import start_of_target
+from ...types import quote_identifier
 
 _NEW_VALUE = '"duckraft new value"'
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
@@ -36,50 +37,41 @@ _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENC
 
 def drawn_column(context: Context, statement: Statement) -> Callable[[], Result] | None:
     """What runs such an ALTER of a table of the catalog, and raises errors.Error; None for every other statement."""
-    sql = statement.text
-    lexemes = significant(sql)
-    start = start_of_target(lexemes)
-    name, at = name_at(lexemes, start) or (("",), len(lexemes))
-    words = [lexeme.upper for lexeme in lexemes]
-    table = context.gateway.find_listed(name)
-    if table is None or is_about_temporary(context, sql):
+    alteration = statement.alteration
+    table = context.gateway.find_listed(alteration.table or ("",))
+    if table is None or alteration.is_field or is_about_temporary(context, statement.text):
         return None
-    behind = at + 2 + (words[at + 1 : at + 2] == ["COLUMN"])
-    if words[at : at + 1] == ["ALTER"] and "TYPE" in words[behind : behind + 3] and "USING" in words[at:]:
-        kind, using = lexemes[words.index("TYPE", behind)], lexemes[words.index("USING", at)]
-        is_volatile = _differs_by_copy(context, table, sql[using.end :]) or _calls_error(sql[using.end :])
-        return partial(_retype, context, table, sql, kind, using) if is_volatile else None
-    if words[at : at + 1] != ["ADD"] or "DEFAULT" not in words[at:]:
+    if alteration.using is not None:
+        value = alteration.sql(alteration.expression)
+        is_volatile = _differs_by_copy(context, table, value) or _calls_error(value)
+        return partial(_retype, context, table, alteration, alteration.using) if is_volatile else None
+    return _added_column(context, table, alteration) if alteration.action is Action.ADD_COLUMN else None
+
+
+def _added_column(context: Context, table: Table, alteration: Alteration) -> Callable[[], Result] | None:
+    lexemes, column = alteration.item, alteration.item[0]
+    if (first := find_word(lexemes, "DEFAULT", start=1)) is None:
         return None
-    target = sql[lexemes[start].start : lexemes[at - 1].end]
-    at += 1 + (words[at + 1] == "COLUMN")
-    may_be_there = words[at : at + 3] == ["IF", "NOT", "EXISTS"]
-    column = lexemes[at + 3 * may_be_there]
-    if column.upper == "DEFAULT":
-        return None
-    first = words.index("DEFAULT", at)
-    if words[first - 1] == "SET" or first + 1 == len(words):
+    if lexemes[first - 1].upper == "SET" or first + 1 == len(lexemes):
         return None  # What a foreign key does, or nothing that DuckDB takes.
     end = _end_of_default(lexemes, first + 1)
-    default = sql[lexemes[first].end : lexemes[end - 1].end]
-    is_drawn = draws(default) or instants(default) or _differs_by_copy(context, table, default)
-    if not is_drawn or sql[column.end :].lstrip().startswith("."):
+    default = alteration.sql(lexemes[first + 1 : end])
+    if not (draws(default) or instants(default) or _differs_by_copy(context, table, default)):
         return None
-    blanked = [(first, end), *((at, at + 2) for at in _not_null(lexemes) if not first <= at < end)]
-    for one, behind in blanked:
-        begin, stop = lexemes[one].start, lexemes[behind - 1].end
-        sql = f"{sql[:begin]}{' ' * (stop - begin)}{sql[stop:]}"
+    not_null = [(at, at + 2) for at in _not_null(lexemes) if not first <= at < end]
+    spans = [(lexemes[one].start, lexemes[behind - 1].end) for one, behind in [(first, end), *not_null]]
+    sql, target = blanked(alteration.text, spans), ".".join(map(quote_identifier, alteration.table))
 
     def add() -> Result:
         with one_transaction(context, lambda: Uses(written={table.key})):
-            now = context.gateway.find_listed(name) or table
+            now = context.gateway.find_listed(alteration.table) or table
             is_there = any(one.name.lower() == column.identifier.lower() for one in now.columns)
             context.run(sql)
             with at_position(lexemes[first].start + 1):
                 if not is_there:
                     changes.step(context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None)
                     context.run(f"ALTER TABLE {target} ALTER {column.text} SET DEFAULT {default}")
-                if not is_there and len(blanked) > 1:
+                if not is_there and not_null:
                     context.run(f"ALTER TABLE {target} ALTER {column.text} SET NOT NULL")
         return Result((), "ALTER TABLE")
 
@@ -99,11 +91,11 @@ def _calls_error(expression: str) -> bool:
     return any(one.upper == "ERROR" and then.text == "(" for one, then in pairwise(significant(expression)))
 
 
-def _retype(context: Context, table: Table, sql: str, kind: Lexeme, using: Lexeme) -> Result:
-    """Compute the new values in a column of their own. kind, using: the words TYPE and USING."""
-    target = user_table(table)
+def _retype(context: Context, table: Table, alteration: Alteration, using: Lexeme) -> Result:
+    """Compute the new values in a column of their own."""
+    target, sql = user_table(table), alteration.text
     with one_transaction(context), at_position(using.start + 1):
-        context.run(f"ALTER TABLE {target} ADD COLUMN {_NEW_VALUE} {sql[kind.end : using.start]}")
+        context.run(f"ALTER TABLE {target} ADD COLUMN {_NEW_VALUE} {alteration.sql(alteration.type)}")
         changes.step(context, Statement(f"UPDATE {target} SET {_NEW_VALUE} = {sql[using.end :]}"), None)
         context.run(f"{sql[: using.end]} {_NEW_VALUE}")
         context.run(f"ALTER TABLE {target} DROP COLUMN {_NEW_VALUE}")

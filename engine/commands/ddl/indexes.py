@@ -25,7 +25,7 @@ from ...parser.constraints import index_clause, indexed_columns
 from ...parser.edits import blanked
 from ...parser.lexer import significant
 from ...parser.names import name_at, object_name
-from ...parser.table_lists import dropped_names
+from ...parser.table_lists import drop_cascades, dropped_names
 from ...storage import duck
 from ...types import quote_identifier
 from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
@@ -130,8 +130,7 @@ def drop_index(context: Context, sql: str) -> Result:
     statements = {
         number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
     }
-    cascade = "CASCADE" in (lexeme.upper for lexeme in significant(sql)[-2:])
-    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=cascade)
+    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=drop_cascades(sql))
     if bare is not None:
         gateway.views.publish(catalog.with_table(without_catalog_index(catalog.tables[bare.key], name[-1])))
     elif distributed is None:

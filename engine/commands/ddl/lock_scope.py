@@ -28,7 +28,6 @@ from ...parser.lexer import significant
 from ...parser.references import references
 from ...parser.statement import Statement
 from ...parser.table_lists import dropped_names
-from .alter import action_of, renamed_table
 from .distributed_tables import with_index
 from .objects import is_named_in_logs
 from .renewed_indexes import tables_naming
@@ -57,9 +56,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
 
 def _own_scope(context: Context, statement: Statement) -> DdlScope:
     gateway, name = context.gateway, statement.target or ("",)
-    words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
-    kind = {StatementKind.ALTER: words[1:2], StatementKind.COMMENT: words[2:]}.get(statement.kind)
-    about = statement.object_kind if kind is None else "".join(kind)
+    about = statement.object_kind or statement.alteration.object_kind or statement.commented_kind
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
         return DdlScope()
     if about == "SCHEMA":
@@ -87,7 +84,7 @@ def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScop
     if statement.kind is StatementKind.CREATE_TABLE and not statement.or_replace:
         if any(gateway.catalog.listed_table(*key) for key in changed):
             return DdlScope()  # The statement fails or does nothing.
-    elif (new_name := renamed_table(action_of(text))) is not None:
+    elif (new_name := statement.alteration.renamed_table) is not None:
         changed |= {(schema, new_name.lower()) for schema, _ in changed}
     parents = [one.name for one in references(significant(text)).names if one.is_parent]
     frozen = _keys(gateway, parents)

@@ -11,8 +11,8 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.names import schema_on
-from ...parser.lexer import significant
 from ...parser.names import object_name
+from ...parser.table_lists import drop_cascades
 from ...storage import duck
 from .foreign_keys import check_is_not_parent
 from .objects import finish_logs, is_elsewhere, run_and_publish
@@ -28,7 +28,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> 
         duck.execute(connections.gateway, sql)
         return Result((), "DROP SCHEMA")
     tables = _tables_of(gateway, schema)
-    if tables and not any(lexeme.upper == "CASCADE" for lexeme in significant(sql)):
+    if tables and not drop_cascades(sql):
         raise ProgrammingError(
             f'Cannot drop entry "{name[-1]}" because there are entries that depend on it.',
             sqlstate="2BP01",

@@ -16,10 +16,10 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import defaults_of
-from ...parser.lexer import significant
 from ...parser.names import object_name
 from ...parser.sequences import at_gateway, sequence_names
 from ...parser.statement import Statement
+from ...parser.table_lists import drop_cascades
 from ...parser.words import Words
 from ...storage import duck
 from .objects import run_and_publish
@@ -62,7 +62,7 @@ def drop_sequence(gateway: Gateway, connections: SessionConnections, sql: str) -
         return Result((), "DROP SEQUENCE")
     dependents = dependents_of(gateway, sequence)
     changed = gateway.catalog.without_sequence(sequence.schema, sequence.name)
-    if dependents and any(lexeme.upper == "CASCADE" for lexeme in significant(sql)):
+    if dependents and drop_cascades(sql):
         drop_tables(gateway, dependents, changed)
         gateway.sequences.hide(sequence)
     else:

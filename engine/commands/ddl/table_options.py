@@ -18,9 +18,9 @@ from ...executor.context import Context
 from ...executor.privileges import permission
 from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
+from ...parser.alter import Action, Alteration
 from ...parser.classify import StatementKind
 from ...parser.clauses import parse_sort_key
-from ...parser.lexer import Lexeme
 from ...parser.statement import Statement
 from ...parser.words import Words
 from ...storage import duck
@@ -29,16 +29,11 @@ from .sort_keys import check_view_sort_key
 _NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
 
 
-def sets_options(action: Sequence[Lexeme]) -> bool:
-    """Whether this follows the name in an ALTER TABLE or VIEW."""
-    return len(action) > 1 and action[0].upper in ("SET", "RESET") and action[1].text == "("
-
-
-def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexeme]) -> None:
+def set_options(context: Context, table: Table, alteration: Alteration) -> None:
     """Run such a statement."""
     gateway = context.gateway
     before = gateway.catalog.options.get(table.key, TableOptions())
-    changes = _parse(sql, action, _NAMES)
+    changes = _parse(alteration, _NAMES)
     if changes.get("ttl") == "":
         changes.setdefault("ttl_column", "")
     settings: dict[str, Any] = before.settings | changes
@@ -61,11 +56,11 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     _publish(gateway, table.key, options)
 
 
-def set_view_options(context: Context, view: Definition, sql: str, action: Sequence[Lexeme]) -> None:
+def set_view_options(context: Context, view: Definition, alteration: Alteration) -> None:
     """Run `ALTER VIEW … SET (incremental = true, sorted_by = '…')`, or its RESET."""
     gateway, options = context.gateway, TableOptions()
     before = gateway.catalog.options.get(view.key[1:], options)
-    changes = _parse(sql, action, ("incremental", "sorted_by"))
+    changes = _parse(alteration, ("incremental", "sorted_by"))
     settings = before.settings | changes
     if _boolean("incremental", settings.get("incremental") or "false"):
         from ...executor.incremental_views.analysis import (
@@ -137,11 +132,11 @@ def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) 
         )
 
 
-def _parse(sql: str, action: Sequence[Lexeme], names: Sequence[str]) -> dict[str, str]:
+def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
     """The new values by name; empty for those that are reset."""
     usage = f"ALTER … {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(names)}"
-    words = Words(sql, usage)
-    words.index = words.lexemes.index(action[0]) + 2
+    words = Words(alteration.text, usage)
+    words.index = alteration.arguments_at
     changes: dict[str, str] = {}
     while not changes or words.take(","):
         position, name = words.position, words.name().lower()
@@ -150,7 +145,7 @@ def _parse(sql: str, action: Sequence[Lexeme], names: Sequence[str]) -> dict[str
                 f'unrecognized parameter "{name}"', sqlstate="22023", hint=usage, position=position
             )
         changes[name] = ""
-        if action[0].upper == "SET":
+        if alteration.action is Action.SET_OPTIONS:
             words.expect("=")
             changes[name] = words.value()
     words.expect(")")

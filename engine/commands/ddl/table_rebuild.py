@@ -13,7 +13,6 @@ Leaves to others: alterations that DuckDB makes itself, which cost no copy (`ind
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from dataclasses import replace
 
 from ...catalog.model import Table
@@ -24,12 +23,12 @@ from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
 from ...gateway.shards.definitions import Constraint, comments_of, constraint_called, text_of
 from ...lazy import dataclass
+from ...parser.alter import Action, Alteration
 from ...parser.constraints import columns_at, is_of_table, items_of
-from ...parser.lexer import Lexeme, significant
+from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.sequences import on_shards
 from ...types import quote_identifier, quote_string
-from .added_unique import item_added
 
 _REFUSED = re.compile(
     r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option|^TRY can",
@@ -37,7 +36,6 @@ _REFUSED = re.compile(
 )
 _BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
 """What ends a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
-_BEFORE_COLUMN = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})
 _ASIDE = "__duckraft_altered"
 
 
@@ -86,15 +84,9 @@ def is_refused(error: Error) -> bool:
     return _REFUSED.search(error.message) is not None
 
 
-def rebuilt(gateway: Gateway, table: Table, sql: str, rest: Sequence[Lexeme]) -> Rebuilt | None:
-    """What an ALTER TABLE makes of a table; None if it is none of the forms above.
-
-    rest: what stands behind the table's name in `sql`.
-    """
-    words = [lexeme.upper for lexeme in rest]
-    at = next((at for at in range(1, len(rest)) if words[at] not in _BEFORE_COLUMN), len(rest))
-    is_field = [lexeme.text for lexeme in rest[at + 1 : at + 2]] == ["."]
-    if at == len(rest) or is_field or unsteady_call(rest) is not None:
+def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt | None:
+    """What an ALTER TABLE makes of a table; None if it is none of the forms above."""
+    if alteration.is_field or unsteady_call(alteration.item or alteration.expression) is not None:
         return None
     with gateway.asking() as connection:
         text, comments = text_of(connection, table) or "", comments_of(connection, table)
@@ -104,21 +96,18 @@ def rebuilt(gateway: Gateway, table: Table, sql: str, rest: Sequence[Lexeme]) ->
         one.column.name: quote_identifier(one.column.name) for one in insertable_columns(gateway, table)
     }
     now = Rebuilt(tuple(items), values, comments)
-    item = item_added(rest)
-    if item is not None:
-        added = full_type_names(gateway, on_shards(sql[item[0].start : item[-1].end]))
-        return replace(now, items=(*now.items, added))
-    if words[:2] == ["DROP", "CONSTRAINT"]:
-        name = rest[4 if words[2:4] == ["IF", "EXISTS"] else 2].identifier
-        with gateway.asking() as connection:
-            found = constraint_called(connection, table, name)
-        return None if found is None else _without_constraint(now, found)
-    if words[:1] == ["DROP"]:
-        return _without_column(now, folded(rest[at].identifier))
-    if words[:1] == ["ALTER"] and "TYPE" in words[at + 1 : at + 4]:
-        return _with_type(
-            gateway, now, folded(rest[at].identifier), sql, rest[words.index("TYPE", at + 1) + 1 :]
-        )
+    match alteration.action:
+        case Action.ADD_COLUMN | Action.ADD_CONSTRAINT:
+            added = full_type_names(gateway, on_shards(alteration.sql(alteration.item)))
+            return replace(now, items=(*now.items, added))
+        case Action.DROP_CONSTRAINT:
+            with gateway.asking() as connection:
+                found = constraint_called(connection, table, alteration.path[0])
+            return None if found is None else _without_constraint(now, found)
+        case Action.DROP_COLUMN:
+            return _without_column(now, folded(alteration.path[0]))
+        case Action.SET_TYPE if alteration.type:
+            return _with_type(gateway, now, alteration)
     return None
 
 
@@ -133,22 +122,17 @@ def _without_column(now: Rebuilt, name: str) -> Rebuilt:
     return replace(now, items=tuple(kept), values=values, gone=name)
 
 
-def _with_type(gateway: Gateway, now: Rebuilt, name: str, sql: str, rest: Sequence[Lexeme]) -> Rebuilt | None:
-    """rest: what stands behind TYPE."""
-    using = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
-    kind = full_type_names(gateway, sql[rest[0].start : rest[using - 1].end])
-    bare = kind[: next((one.start for one in significant(kind) if one.upper == "COLLATE"), len(kind))]
-    value = f"CAST({quote_identifier(name)} AS {bare})"
-    if using < len(rest):
-        value = sql[rest[using].end : rest[-1].end]
-
+def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuilt:
+    name, kind = folded(alteration.path[0]), full_type_names(gateway, alteration.sql(alteration.type))
+    cast = f"CAST({quote_identifier(name)} AS {full_type_names(gateway, alteration.uncollated_type)})"
+    value = alteration.sql(alteration.expression) or cast
     is_generated = all(folded(column) != name for column in now.values)
-    if is_generated and using < len(rest):
+    if is_generated and alteration.using is not None:
         raise ProgrammingError(
             "cannot specify USING when altering the type of a generated column",
             sqlstate="42611",
             hint="Omit USING. The values are computed from the generation expression.",
-            position=rest[using].start + 1,
+            position=alteration.using.start + 1,
         )
 
     def retyped(item: str) -> str:

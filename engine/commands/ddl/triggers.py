@@ -22,13 +22,14 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.outline import NAME, outline
 from ...gateway.results.result import Result
+from ...parser.alter import Action, Alteration
 from ...parser.bodies import definition_kind
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
 from ...parser.names import check_spelling, name_at
 from ...parser.statement import Statement
 from ...parser.table_lists import dropped_names
-from ...parser.target import name_of_target, start_of_target
+from ...parser.target import name_of_target
 from ...parser.triggers import parse_trigger, trigger_and_table, with_column_renamed
 from ...storage import duck
 from ...types import quote_identifier
@@ -139,12 +140,11 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
     _keep(gateway, triggers)  # What a crash has left must not come to life with a new table.
     targets = _targets(gateway, statement)
     if statement.kind is StatementKind.ALTER:
-        left = [_altered(one, statement.text, targets) for one in triggers]
+        left = [_altered(one, statement.alteration, targets) for one in triggers]
     else:
         others = [one for one in triggers if one.table not in targets]
         left = others if statement.kind is StatementKind.CREATE_TABLE else triggers
-        ending = [lexeme.upper for lexeme in significant(statement.text)[-2:]]
-        if statement.kind is not StatementKind.DROP or "CASCADE" not in ending:
+        if not statement.cascades:
             owned = [
                 one for one in gateway.catalog.sequences if one.owner and (RELATION, *one.owner) in targets
             ]
@@ -164,7 +164,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     """What a statement alters, drops or replaces."""
     sql, kind = statement.text, statement.object_kind
     if statement.kind is StatementKind.ALTER:
-        kind = "".join(lexeme.upper for lexeme in significant(sql)[1:2])
+        kind = statement.alteration.object_kind
     elif statement.kind is not StatementKind.DROP:
         if statement.kind not in CREATE_OBJECT or not statement.or_replace:
             return set()
@@ -184,33 +184,27 @@ def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
             raise _in_the_way("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
 
 
-def _altered(trigger: Trigger, sql: str, targets: set[Object]) -> Trigger:
+def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> Trigger:
     """A trigger as it is after an ALTER. Raises ProgrammingError where its body could not follow."""
-    lexemes = significant(sql)
-    found = name_at(lexemes, start_of_target(lexemes))
-    action = [lexeme for lexeme in lexemes[found[1] :] if lexeme.text != ";"] if found else []
-    words = [lexeme.upper for lexeme in action]
-    renames = words[:1] == ["RENAME"] and words[1:2] != ["CONSTRAINT"]
+    breaks_body = alteration.action in (
+        Action.RENAME,
+        Action.RENAME_COLUMN,
+        Action.DROP_COLUMN,
+        Action.SET_TYPE,
+    )
     for target in targets:
         has_rows = target == trigger.table and (trigger.parts.old_table or trigger.parts.new_table)
-        is_needed = (has_rows or target in trigger.definition.needs) and (renames or _changes_column(words))
-        if is_needed or (target == trigger.table and words[:2] == ["RENAME", "TO"]):
+        is_needed = (has_rows or target in trigger.definition.needs) and breaks_body
+        if is_needed or (target == trigger.table and alteration.action is Action.RENAME):
             raise _in_the_way(
                 "alter", target, [trigger], "Drop the trigger first, and recreate it afterward."
             )
-    if not renames or trigger.table not in targets or len(action) < 4:
+    if alteration.renamed_column is None or trigger.table not in targets:
         return trigger
-    old, new = action[-3].identifier, action[-1].text
+    old, new = alteration.path[0], quote_identifier(alteration.new_name)
     before = trigger.definition
     texts = [with_column_renamed(text, old, new) for text in (before.sql, before.shown)]
     return replace(trigger, definition=replace(before, sql=texts[0], shown=texts[1]))
-
-
-def _changes_column(words: list[str]) -> bool:
-    """Whether the action of an ALTER TABLE drops a column or gives it another type."""
-    if words[:1] == ["DROP"]:
-        return words[1:2] != ["CONSTRAINT"]
-    return words[:1] == ["ALTER"] and "TYPE" in words[2:6]
 
 
 def _in_the_way(verb: str, target: Object, triggers: list[Trigger], hint: str) -> ProgrammingError:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from ...parser.alter import Action, parse_alter
 from ...parser.enums import type_body
 from ...parser.names import name_at
 from ...parser.reader import Reader
@@ -79,17 +80,10 @@ def _of_columns(reader: Reader) -> Iterator[int]:
 
 
 def _of_alteration(reader: Reader) -> Iterator[int]:
-    """Where the type begins that an ALTER TABLE gives a column."""
-    if reader.word(0) != "ALTER" or (at := reader.find(2, "ADD", "ALTER")) is None:
-        return
-    adds = reader.word(at) == "ADD"
-    at += 1
-    while reader.word(at) in ("COLUMN", "IF", "NOT", "EXISTS"):
-        at += 1
-    if adds and reader.word(at) != "CONSTRAINT":
-        yield at + 1
-    elif not adds and (word := reader.find(at + 1, "TYPE", end=min(at + 4, reader.end))) is not None:
-        yield word + 1
+    """Where the type begins that an ALTER TABLE gives a column or a field."""
+    alteration = parse_alter(reader.text)
+    added = alteration.item[2 * len(alteration.path) - 1 :] if alteration.action is Action.ADD_COLUMN else ()
+    return map(reader.lexemes.index, (added or alteration.type)[:1])
 
 
 def _names_in(reader: Reader, start: int) -> Iterator[tuple[int, int, tuple[str, ...]]]:

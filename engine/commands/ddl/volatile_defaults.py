@@ -6,7 +6,6 @@ Leaves to others: running and recording it (`shard_changes.py`).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 from ...catalog.model import Table
@@ -18,8 +17,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.logged_rows import logged_rows
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
-from ...parser.lexer import Lexeme, significant
-from ...parser.names import name_at
+from ...parser.alter import Action, Alteration, parse_alter
 from ...storage import duck
 from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME
@@ -27,7 +25,6 @@ from ...storage.settings import Settings
 from ...types import quote_identifier
 
 _VALUE = '"duckraft value"'
-_BEFORE_NAME = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,16 +52,14 @@ class FilledColumn:
         return Operation(sql, None, rows, settings)
 
 
-def filled_column(gateway: Gateway, table: Table, rest: Sequence[Lexeme]) -> FilledColumn | None:
-    """What an ALTER TABLE fills so, if anything. rest: behind the name of the table. Raises NotSupportedError."""
-    words = [lexeme.upper for lexeme in rest]
-    fills = words[:1] == ["ADD"] or (words[:1] == ["ALTER"] and "TYPE" in words)
-    call = unsteady_call(rest) if fills else None
+def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> FilledColumn | None:
+    """What an ALTER TABLE fills so, if anything. Raises NotSupportedError."""
+    fills = alteration.action in (Action.ADD_COLUMN, Action.SET_TYPE)
+    call = unsteady_call(alteration.item or alteration.expression) if fills else None
     if call is None:
         return None
-    at = next(index for index in range(1, len(rest)) if words[index] not in _BEFORE_NAME)
-    name = rest[at].identifier
-    if at + 1 < len(rest) and rest[at + 1].text == ".":
+    name = alteration.path[0]
+    if alteration.is_field:
         raise NotSupportedError(
             f"cannot fill a nested field with {call.text}",
             hint="Add the field without a DEFAULT, then UPDATE the column.",
@@ -77,10 +72,6 @@ def filled_column(gateway: Gateway, table: Table, rest: Sequence[Lexeme]) -> Fil
 
 def filled_again(gateway: Gateway, text: str) -> FilledColumn | None:
     """The same for a statement as a shard gets it, whose change the catalog has already."""
-    lexemes = significant(text)
-    words = [lexeme.upper for lexeme in lexemes[:4]]
-    found = name_at(lexemes, 4 if words[2:] == ["IF", "EXISTS"] else 2)
-    if words[:2] != ["ALTER", "TABLE"] or found is None:
-        return None
-    table = gateway.catalog.table(*found[0][-2:])
-    return None if table is None else filled_column(gateway, table, lexemes[found[1] :])
+    alteration = parse_alter(text)
+    table = gateway.catalog.table(*alteration.table[-2:]) if alteration.table else None
+    return None if table is None else filled_column(gateway, table, alteration)

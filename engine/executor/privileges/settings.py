@@ -67,8 +67,7 @@ def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
 
 
 def operate(checker: Checker, statement: Statement) -> None:
-    words = [lexeme.upper for lexeme in significant(statement.text)[:2]]
-    if words[0] == "FORCE" and words[1:] != ["CHECKPOINT"]:
+    if statement.verb == "FORCE" and statement.maintenance is None:
         raise unreadable()  # FORCE INSTALL
     checker.judge.require(Right.OPERATE)
     checker.words(statement.text)

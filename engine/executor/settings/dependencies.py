@@ -60,7 +60,7 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
     dependents = _dependents(context, {_key(context, sort, name, "main") for name in names})
     if not dependents:
         return run()
-    if statement.kind is not StatementKind.DROP or words[-1] != "CASCADE":
+    if not statement.cascades:
         verb = "drop" if is_drop else "alter"
         raise ProgrammingError(
             f'Cannot {verb} entry "{names[0][-1]}" because there are entries that depend on it.',

@@ -19,11 +19,12 @@ from ...errors import DataError, ProgrammingError
 from ...gateway.composed import Composed, composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
+from ...parser.alter import Action, Alteration, parse_alter
 from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql, written_types
 from ...parser.edits import Edit
 from ...parser.lexer import Kind
-from ...parser.names import folded, name_at
+from ...parser.names import after_condition, folded, name_at
 from ...parser.reader import Reader
 from ...types import Column, Parameters, quote_identifier, quote_string
 from ..client import PostgresClient, home_of
@@ -123,7 +124,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
     reader = Reader(sql)
     if (reader.word(0), reader.word(1)) != ("ALTER", "TABLE") or classify(sql).kind is StatementKind.ADMIN:
         return None
-    found = name_at(reader.lexemes, 4 if (reader.word(2), reader.word(3)) == ("IF", "EXISTS") else 2)
+    found = name_at(reader.lexemes, after_condition(reader.lexemes, 2))
     if found is None:
         return None
     name, start = found
@@ -138,7 +139,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
         begin, end = reader.lexemes[first].start, reader.lexemes[last - 1].end
         # As long as what stands before it, so that positions in it are those of the user's statement.
         text = sql[:head] + " " * (begin - head) + sql[begin:end]
-        if not _is_there(state, name, reader, first):
+        if not _is_there(state, name, parse_alter(text)):
             actions.append(_action(text, start))
     is_plain = len(spans) == len(actions) == 1 and len(actions[0].statement.pieces) == 1
     if is_plain and not _is_ours(state, name, actions[0]):
@@ -153,14 +154,12 @@ def _is_ours(state: PostgresClient, name: tuple[str, ...], action: _Action) -> b
     return (action.numbering or action.longest or action.of_identity) is not None
 
 
-def _is_there(state: PostgresClient, name: tuple[str, ...], reader: Reader, first: int) -> bool:
+def _is_there(state: PostgresClient, name: tuple[str, ...], alteration: Alteration) -> bool:
     """Whether an action adds a column IF NOT EXISTS that the table has."""
-    index = first + (2 if reader.word(first + 1) == "COLUMN" else 1)
-    words = [reader.word(at) for at in (first, index, index + 1, index + 2)]
     table = state.session.context.gateway.find_listed(home_of(state, name))
-    if words != ["ADD", "IF", "NOT", "EXISTS"] or table is None or index + 3 >= reader.end:
+    if table is None or not (alteration.column_of(Action.ADD_COLUMN) and alteration.is_conditional):
         return False
-    column = folded(reader.lexemes[index + 3].identifier)
+    column = folded(alteration.path[0])
     return any(folded(known.name) == column for known in table.columns)
 
 
@@ -182,11 +181,8 @@ def _action(text: str, start: int) -> _Action:
                 return _Action(composed_of(text, []), reader.lexemes[at].identifier, numbering=numbering)
         if (of_identity := identity_action(reader, at + 1)) is not None:
             return _Action(composed_of(text, []), reader.lexemes[at].identifier, of_identity=of_identity)
-    if reader.word(start) == "DROP" and reader.word(start + 1) != "CONSTRAINT":
-        last = reader.end - (2 if reader.word(reader.end - 1) in ("CASCADE", "RESTRICT") else 1)
-        return _Action(
-            composed_of(text, []), reader.lexemes[last].identifier, drops=reader.symbol(last - 1) != "."
-        )
+    if (alteration := parse_alter(text)).action is Action.DROP_COLUMN:
+        return _Action(composed_of(text, []), alteration.path[-1], drops=not alteration.is_field)
     if reader.word(start) != "ADD" or not column:
         return _Action(composed_of(text, edits), column, longest=longest)
     return _added(text, reader, start, column, edits)

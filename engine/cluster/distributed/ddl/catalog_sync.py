@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ....commands.ddl.alter import action_of, renamed_column, renamed_table, with_columns
+from ....commands.ddl.alter import with_columns
 from ....commands.ddl.constraint_names import some_names
 from ....commands.ddl.declared_types import with_declared
 from ....commands.ddl.kept_keys import with_column_renamed, with_table_renamed
@@ -15,6 +15,7 @@ from ....gateway.participants.markers import REQUEST
 from ....gateway.participants.requests import decoded, encoded
 from ....gateway.shards.aggregate_states import creating
 from ....gateway.shards.definitions import constraints_of
+from ....parser.alter import parse_alter
 from ....parser.clauses import parse_sort_change
 from ....parser.declared_types import as_duckdb
 from ....parser.sequences import from_groups
@@ -76,8 +77,11 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
     The caller holds the write lock. Raises errors.Error.
     """
     sql, group = "" if one.change is None else one.change.sql, one.groups[0]
-    action = action_of(sql)
-    renamed, table = renamed_column(action), replace(one.table, name=renamed_table(action) or one.table.name)
+    alteration = parse_alter(sql)
+    renamed, table = (
+        alteration.renamed_column,
+        replace(one.table, name=alteration.renamed_table or one.table.name),
+    )
     types, primary_key, names = _call(sessions, group, "definition", table)
     columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
     table = with_columns(table, columns, tuple(primary_key), renamed)

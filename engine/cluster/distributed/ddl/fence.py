@@ -13,8 +13,6 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....commands.ddl.added_unique import item_added
-from ....commands.ddl.alter import action_of
 from ....commands.ddl.definitions import changing_definitions
 from ....commands.ddl.foreign_keys import keys_to
 from ....commands.ddl.lock_scope import scope_of
@@ -65,8 +63,8 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
 def _adds_unique(table: Table, statement: Statement) -> bool:
     """Whether it adds a unique key that no group could enforce alone."""
     if statement.kind is not StatementKind.CREATE_INDEX:
-        item = item_added(action_of(statement.text))
-        return item is not None and any(is_global(table, clause) for clause in unique_keys_in(item))
+        item = statement.alteration.item
+        return bool(item) and any(is_global(table, clause) for clause in unique_keys_in(item))
     lexemes = significant(statement.text)
     clause = index_clause(statement.text, lexemes)
     return clause is not None and lexemes[1].upper == "UNIQUE" and is_global_index(table, clause)

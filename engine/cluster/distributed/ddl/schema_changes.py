@@ -20,20 +20,18 @@ from typing import TYPE_CHECKING
 
 from .... import crashpoints, interruption
 from ....catalog.model import GroupedChange, GroupedTable, Table
-from ....commands.ddl.added_unique import item_added
-from ....commands.ddl.alter import action_of, keeps_type
-from ....commands.ddl.altered_keys import altered_keys
+from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import GroupSessions, sessions_of
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
+from ....parser.alter import CONSTRAINT_ACTIONS, SORT_ACTIONS, Action, parse_alter
 from ....parser.classify import StatementKind
-from ....parser.clauses import parse_sort_change
-from ....parser.constraints import columns_at, is_of_table, without_unique_keys
+from ....parser.constraints import columns_at, without_unique_keys
 from ....parser.declared_types import as_duckdb
 from ....parser.lexer import significant
-from ....parser.names import name_at, object_name
+from ....parser.names import object_name
 from ....parser.sequences import in_groups
 from ....parser.statement import Statement
 from ....types import quote_identifier
@@ -75,13 +73,10 @@ def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
 
 def needs_transaction(table: Table, sql: str) -> bool:
     """Whether an ALTER TABLE changes a type or a constraint. No statement would undo that exactly."""
-    action = action_of(sql)
-    if item := item_added(action):
-        return is_of_table(item) or any(one.upper == "CHECK" for one in item)
-    is_retyped = altered_keys(table, sql, action)[1].retyped and not keeps_type(
-        table, action_of(as_duckdb(sql)[0])
-    )
-    return bool(is_retyped) or [one.upper for one in action[1:2]] == ["CONSTRAINT"]
+    alteration = parse_alter(as_duckdb(sql)[0])
+    if alteration.action is Action.SET_TYPE:
+        return not keeps_type(table, alteration)
+    return alteration.action in CONSTRAINT_ACTIONS or any(one.upper == "CHECK" for one in alteration.item)
 
 
 def _inverse(table: Table, sql: str) -> str:
@@ -89,11 +84,12 @@ def _inverse(table: Table, sql: str) -> str:
     if Statement(sql).kind is StatementKind.CREATE_INDEX:
         name = quote_identifier(object_name(sql, "INDEX")[-1])
         return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
-    action = action_of(sql)
-    if (item := item_added(action)) and not is_of_table(item) and (column := name_at(item, 0)):
-        return f"ALTER TABLE {user_table(table)} DROP COLUMN IF EXISTS {'.'.join(map(quote_identifier, column[0]))}"
-    if [one.upper for one in action[1:][-3:]] == ["SET", "NOT", "NULL"]:
-        return f"ALTER TABLE {user_table(table)} ALTER {action[-4].text} DROP NOT NULL"
+    alteration = parse_alter(sql)
+    column = ".".join(map(quote_identifier, alteration.path))
+    if alteration.action is Action.ADD_COLUMN:
+        return f"ALTER TABLE {user_table(table)} DROP COLUMN IF EXISTS {column}"
+    if alteration.action is Action.SET_NOT_NULL:
+        return f"ALTER TABLE {user_table(table)} ALTER {column} DROP NOT NULL"
     return ""
 
 
@@ -129,8 +125,8 @@ def _is_compatible(change: GroupedChange) -> bool:
     """Whether statements for the old definition keep their meaning: it adds a column, or is about no column."""
     statement = Statement(change.sql)
     if statement.kind is StatementKind.ALTER:
-        adds_column = bool(change.undoing and item_added(action_of(change.sql)))
-        return adds_column or parse_sort_change(change.sql) is not None
+        alteration = statement.alteration
+        return bool(change.undoing and alteration.item) or alteration.action in SORT_ACTIONS
     return (
         statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
         or statement.object_kind == "INDEX"

@@ -19,7 +19,7 @@ from ....parser.copy_to import parse_copy_to
 from ....parser.fingerprint import number_parameters
 from ....parser.lexer import significant
 from ....parser.locking import LockTable, without_row_locks
-from ....parser.names import folded, name_at, object_name
+from ....parser.names import folded, object_name
 from ....parser.references import References, Sort, references
 from ....parser.sequences import draws
 from ....parser.statement import Statement
@@ -31,9 +31,6 @@ _HAS_TARGET = ROW_WRITES | {
     StatementKind.CREATE_INDEX,
     StatementKind.COMMENT,
 }
-_UPKEEP = frozenset(
-    {"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE", "OPTIMIZE", "TABLE"}
-)
 
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
@@ -43,13 +40,10 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     if statement.kind in EXPLAINS:
         return named(context, explained(statement))
     grouped = context.gateway.catalog.grouped
-    lexemes = significant(statement.text[:200])
     if statement.kind is StatementKind.DROP and statement.object_kind == "SCHEMA":
         schema = object_name(statement.text, "SCHEMA")[-1].lower()
         return [one for key, one in grouped.items() if key[0] == schema]
-    if [lexeme.upper for lexeme in lexemes[:2]] == ["DROP", "INDEX"] or (
-        [lexeme.upper for lexeme in lexemes[:3]] == ["COMMENT", "ON", "INDEX"]
-    ):
+    if statement.targets_index:
         table = with_index(context.gateway, object_name(statement.text, "INDEX"))
         return [] if table is None else [table]
     match statement.kind:
@@ -61,10 +55,8 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
             asked = statement.lock
             locked = asked.tables if isinstance(asked, LockTable) else ()
             return [one for name in locked if (one := find(context, name)) is not None]
-        case StatementKind.CHECKPOINT:  # VACUUM, ANALYZE and OPTIMIZE
-            at = next((at for at, lexeme in enumerate(lexemes) if lexeme.upper not in _UPKEEP), len(lexemes))
-            name = name_at(lexemes, at)
-            table = None if name is None else find(context, name[0])
+        case StatementKind.CHECKPOINT if statement.maintenance and statement.maintenance.table:
+            table = find(context, statement.maintenance.table)
             return [] if table is None else [table]
         case kind if kind in _HAS_TARGET:
             target = target_of(context, statement)

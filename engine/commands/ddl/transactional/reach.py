@@ -11,22 +11,22 @@ from ....catalog.model import Definition, Table
 from ....gateway.connections.reach import sayer
 from ....gateway.gateway import Gateway
 from ....gateway.shards.definitions import owners_of_index
+from ....parser.alter import CONSTRAINT_ACTIONS, OPTION_ACTIONS, SORT_ACTIONS, Action, Alteration
 from ....parser.classify import StatementKind
 from ....parser.lexer import significant
-from ....parser.names import name_at
 from ....parser.statement import Statement
-from ....parser.target import start_of_target
-from ..alter import action_of
 from ..renewed_indexes import tables_naming
-from ..table_options import sets_options
 
-_KEEPS_VALUES = (
-    ("SET", "DEFAULT"),
-    ("DROP", "DEFAULT"),
-    ("SET", "NOT"),
-    ("DROP", "NOT"),
+_LOSSLESS = (
+    CONSTRAINT_ACTIONS
+    | OPTION_ACTIONS
+    | SORT_ACTIONS
+    | {
+        *(Action.ADD_COLUMN, Action.SET_REPLICATION),
+        *(Action.SET_DEFAULT, Action.DROP_DEFAULT, Action.SET_NOT_NULL, Action.DROP_NOT_NULL),
+    }
 )
-"""What may follow the column in an ALTER COLUMN that leaves its values alone."""
+"""These leave the table its name, and all its columns their names and values."""
 
 
 def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], bool]:
@@ -34,14 +34,13 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
     name = statement.target
     if not name or gateway.is_elsewhere(name):
         return [], False
-    words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
-    if sets_options(action_of(statement.text)):
+    if statement.alteration.action in OPTION_ACTIONS:
         return [], False
     if statement.kind is StatementKind.CREATE_DEFINITION:
         # An index has entries by what a macro has meant: it must be made again, though its text is the same.
         kind = "MACRO" if statement.object_kind == "FUNCTION" else statement.object_kind
         return tables_naming(gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)), True
-    if words[:2] == ["DROP", "INDEX"] or words == ["COMMENT", "ON", "INDEX"]:
+    if statement.targets_index:
         with gateway.asking(about_rows=False) as connection:
             return owners_of_index(connection, gateway.catalog, gateway.schema_and_name(name)), False
     table = gateway.find_table(name)
@@ -51,15 +50,15 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
         StatementKind.COMMENT,
     ):
         return [], False
-    return [table], statement.kind is StatementKind.ALTER and not _loses_nothing(statement.text)
+    return [table], statement.kind is StatementKind.ALTER and not _loses_nothing(statement.alteration)
 
 
 def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], bool]:
     """What tells by its name whether a table may have other keys, columns or shards behind a statement."""
     words = {lexeme.upper for lexeme in significant(statement.text)}
-    if statement.kind is StatementKind.DROP and statement.object_kind != "TABLE" and "CASCADE" in words:
+    if statement.cascades and statement.object_kind != "TABLE":
         return lambda _: True
-    keeps_keys = statement.kind is StatementKind.ALTER and _loses_nothing(statement.text)
+    keeps_keys = statement.kind is StatementKind.ALTER and _loses_nothing(statement.alteration)
     if keeps_keys and not words & {"PRIMARY", "DROP", "RENAME"}:
         return lambda _: False
     if statement.kind in (StatementKind.ALTER, StatementKind.DROP) or statement.or_replace:
@@ -67,31 +66,7 @@ def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], 
     return lambda _: False
 
 
-def _loses_nothing(sql: str) -> bool:
-    """Whether an ALTER TABLE leaves the table its name, and all its columns their names and values."""
-    lexemes = significant(sql)
-    _, behind = name_at(lexemes, start_of_target(lexemes)) or ((), len(lexemes))
-    rest = [lexeme.upper or lexeme.text for lexeme in lexemes[behind:]]
-    match rest:
-        case ["ADD", "COLUMN", "IF", "NOT", "EXISTS", _, ".", *_] | [
-            "ADD",
-            "IF",
-            "NOT",
-            "EXISTS",
-            _,
-            ".",
-            *_,
-        ]:
-            return False  # A field: the struct gets another type.
-        case ["ADD", "COLUMN", _, ".", *_] | ["ADD", _, ".", *_]:
-            return False
-        case (
-            ["ADD", *_]
-            | ["DROP" | "RENAME" | "VALIDATE", "CONSTRAINT", *_]
-            | ["SET", "REPLICATION", *_]
-            | ["SET" | "RESET", "(" | "SORTED", *_]
-        ):
-            return True
-        case ["ALTER", "COLUMN", _, verb, what, *_] | ["ALTER", _, verb, what, *_]:
-            return (verb, what) in _KEEPS_VALUES
-    return False
+def _loses_nothing(alteration: Alteration) -> bool:
+    return (
+        alteration.action in _LOSSLESS and not alteration.is_field
+    )  # A new field changes the struct's type.

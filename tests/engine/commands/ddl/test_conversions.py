@@ -22,6 +22,7 @@ def fill(session: Session) -> None:
     [
         "TYPE INT",
         "SET DATA TYPE INT USING v::INT",
+        "SET TYPE INT",
         "TYPE INT USING if(year(now()) > 0, v, NULL)",
         "TYPE INT USING if(v = '', error('empty'), v)",
     ],

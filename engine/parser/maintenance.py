@@ -1,0 +1,61 @@
+"""This module parses CHECKPOINT, VACUUM, ANALYZE and OPTIMIZE TABLE. DuckDB checks the syntax of all but the last."""
+
+from __future__ import annotations
+
+from ..lazy import dataclass
+from .lexer import first_word
+from .names import name_at
+from .words import Words
+
+_OPTIONS = ("ANALYZE", "ANALYSE", "FULL", "VERBOSE")
+
+
+@dataclass(frozen=True, slots=True)
+class Maintenance:
+    """It holds what a maintenance statement applies to."""
+
+    verb: str
+    """FORCE CHECKPOINT and CALL checkpoint() count as CHECKPOINT."""
+    table: tuple[str, ...] = ()
+    position: int | None = None
+    """That of the table's name."""
+    database: str | None = None
+    """It is set if a whole database is meant: its lowercase name, or an empty one for the current database."""
+
+
+def parse_maintenance(text: str) -> Maintenance | None:
+    """Return None for any other statement. Raises ProgrammingError (42601)."""
+    if (verb := first_word(text)) not in (
+        "CHECKPOINT",
+        "FORCE",
+        "CALL",
+        "VACUUM",
+        "ANALYZE",
+        "ANALYSE",
+        "OPTIMIZE",
+    ):
+        return None
+    words = Words(text, "OPTIMIZE TABLE name")
+    if verb in ("CHECKPOINT", "FORCE", "CALL"):
+        return _checkpoint([lexeme.value.lower() for lexeme in words.lexemes])
+    words.expect(verb)
+    if verb == "OPTIMIZE":
+        words.expect("TABLE")
+        position, name = words.position, words.qualified_name()
+        words.finish()
+        return Maintenance(verb, name, position)
+    while words.take_one(*_OPTIONS):
+        pass
+    name, _ = name_at(words.lexemes, words.index) or ((), 0)
+    return Maintenance(verb, name, words.position, "" if words.at_end else None)
+
+
+def _checkpoint(words: list[str]) -> Maintenance | None:
+    match words:
+        case (
+            ["checkpoint", *name]
+            | ["force", "checkpoint", *name]
+            | ["call", "checkpoint" | "force_checkpoint", "(", *name, ")"]
+        ):
+            return Maintenance("CHECKPOINT", database=" ".join(name))
+    return None
