@@ -9,16 +9,17 @@ from ..errors import NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.queries.queries import stream
 from ..executor.settings import emulated_settings, paths, profiling
-from ..executor.settings.duckdb_settings import apply_setting, parts_of
+from ..executor.settings.duckdb_settings import apply_setting
 from ..gateway import listing
 from ..gateway.results.result import Result
 from ..gateway.setting_macros import READABLE, VARIABLE
 from ..interruption import undisturbed
+from ..parser.configuration import Configuration
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
 from ..parser.isolation import Isolation
-from ..parser.lexer import Lexeme, first_word, significant
+from ..parser.lexer import first_word, significant
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
@@ -31,43 +32,44 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     sql = statement.text
     if parameters is not None:
         raise ProgrammingError("configuration statements take no parameters", sqlstate="42P02")
-    lexemes = significant(sql)
-    own = _own_name(lexemes)
-    if own is not None:
-        return _set_own(context, lexemes, own)
-    if _is_kept(context, sql, lexemes):
-        return Result((), lexemes[0].upper)
+    parsed = statement.configuration
+    if _is_kept(context, parsed):
+        return Result((), parsed.verb)
     listed = listing.listing_sql(context.gateway, sql)
     if listed is not None:
         return stream(context, context.connections.gateway, listed, None)
-    if [lexeme.upper for lexeme in lexemes[:2]] == ["PRAGMA", "FORCE_CHECKPOINT"]:
+    if (parsed.verb, parsed.name) == ("PRAGMA", "force_checkpoint"):
         context.gateway.transactions.checkpoint()
         return Result((), "PRAGMA")
     from .files.export_database import pragma  # Late: it takes COPY apart, which the program starts without.
 
-    moved = pragma(context, lexemes)
+    moved = pragma(context, parsed)
     if moved is not None:
         return moved
     fill_system_tables(context.gateway, sql)
-    if lexemes[0].upper == "LOAD":
+    if parsed.verb == "LOAD":
         context.gateway.has_foreign_functions = True
     with context.gateway.settings_changes:
-        return apply_setting(context.gateway, context.connections, sql)
+        return apply_setting(context.gateway, context.connections, parsed)
 
 
-def _is_kept(context: Context, sql: str, lexemes: list[Lexeme]) -> bool:
-    """Run it if it is about a setting that duckraft keeps in DuckDB's place: whether it is. Raises errors.Error."""
-    verb, scope, name, _ = parts_of(lexemes)
-    if scope == "VARIABLE" or verb in ("INSTALL", "LOAD"):
+def _is_kept(context: Context, parsed: Configuration) -> bool:
+    """Run it if it is about a setting of our own, or one that we keep for DuckDB: whether it is. Raises
+    errors.Error."""
+    name = parsed.name
+    if parsed.scope == "VARIABLE" or parsed.verb in ("INSTALL", "LOAD"):
         return False
-    if verb != "PRAGMA" or any(lexeme.text == "=" for lexeme in lexemes[2:3]):
+    if name in SESSION_SETTINGS or name.startswith("duckraft_"):
+        _set_own(context, parsed)
+        return True
+    if parsed.assigns:
         emulated_settings.check_unlocked(context, name)
     if name in paths.NAMES:
-        paths.set_path(context, sql, lexemes, name)
+        paths.set_path(context, parsed)
     elif name in profiling.SWITCHES:
-        profiling.switch(context, sql)
+        profiling.switch(context, parsed)
     elif (known := emulated_settings.kept_name(name)) is not None:
-        emulated_settings.apply(context, known, sql, resets=verb == "RESET")
+        emulated_settings.apply(context, known, parsed.text, resets=parsed.verb == "RESET")
     else:
         return False
     return True
@@ -109,34 +111,21 @@ def _row(name: str, value: str) -> Result:
     return Result((Column(name, "VARCHAR"),), "SHOW", rows=[(str(value),)], rowcount=1)
 
 
-def _own_name(lexemes: list[Lexeme]) -> str | None:
-    """The name of the setting of ours that a statement sets or resets, if it does."""
-    rest = lexemes[1:]
-    if rest and rest[0].upper in ("SESSION", "LOCAL", "GLOBAL"):
-        rest = rest[1:]
-    verb = lexemes[0].upper
-    name = rest[0].identifier.lower() if rest and verb in ("SET", "RESET", "PRAGMA") else ""
-    if name.startswith("duckraft_") and name not in SESSION_SETTINGS:
+def _set_own(context: Context, parsed: Configuration) -> None:
+    if (name := parsed.name) not in SESSION_SETTINGS:
         raise ProgrammingError(
             f'unrecognized configuration parameter "{name}"',
             sqlstate="42704",
             hint=f"Valid settings are: {', '.join(SESSION_SETTINGS)}.",
         )
-    return name if name in SESSION_SETTINGS else None
-
-
-def _set_own(context: Context, lexemes: list[Lexeme], name: str) -> Result:
-    verb = lexemes[0].upper
-    at = next(index for index, lexeme in enumerate(lexemes) if lexeme.identifier.lower() == name)
-    if not SESSION_SETTINGS[name].is_global and any(
-        lexeme.upper in ("GLOBAL", "LOCAL") for lexeme in lexemes[1:at]
-    ):
+    if not SESSION_SETTINGS[name].is_global and parsed.scope in ("GLOBAL", "LOCAL"):
         raise NotSupportedError(
             f'"{name}" can only be set for a session', hint=f"Use SET {name} = … in each session."
         )
     default = context.initial_settings.get(name, SESSION_SETTINGS[name].default)
-    keep(context, name, default if verb == "RESET" else _value(lexemes[at + 1 :], name, default))
-    return Result((), verb)
+    if parsed.verb != "RESET" and (parsed.constant is None or not parsed.has_operator):
+        raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
+    keep(context, name, default if parsed.resets else SESSION_SETTINGS[name].checked(parsed.constant or ""))
 
 
 def keep(context: Context, name: str, value: str) -> None:
@@ -150,17 +139,6 @@ def keep(context: Context, name: str, value: str) -> None:
     with undisturbed():  # Else a statement_timeout that is too short could not be lengthened again.
         duck.execute(context.connections.gateway, repeated, [context.own_settings])
         context.connections.repeat_on_shards(VARIABLE, repeated, [context.own_settings])
-
-
-def _value(lexemes: list[Lexeme], name: str, default: str) -> str:
-    """The value that stands behind the name: a string, a number or a word."""
-    if len(lexemes) != 2 or not (lexemes[0].text == "=" or lexemes[0].upper == "TO"):
-        raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
-    given = lexemes[1]
-    if given.upper == "DEFAULT":
-        return default
-    text = given.value
-    return SESSION_SETTINGS[name].checked(text)
 
 
 def _seconds(name: str, value: str) -> float | None:

@@ -4,9 +4,10 @@ There is only a lexer (`lexer.py`), not a grammar. `split.py` splits scripts, an
 kind. `clauses.py` removes duckraft's clauses from a `CREATE TABLE` and preserves all other bytes, because DuckDB's
 error messages and positions are correct only for the user's own SQL.
 
-`insert.py` and `dml.py` parse DML, and `fingerprint.py` computes a statement's shape. `nesting.py` rejects SQL on
-which DuckDB would spend minutes without honoring an interrupt. `brackets.py` navigates nested lexemes, and `edits.py`
-replaces parts of a text. `text_cache.py` caches whatever depends on the SQL alone.
+`insert.py` and `dml.py` parse DML, `alter.py` and `configuration.py` ALTER and SET, and `fingerprint.py` computes a
+statement's shape. `nesting.py` rejects SQL on which DuckDB would spend minutes without honoring an interrupt.
+`brackets.py` navigates nested lexemes, and `edits.py` replaces parts of a text. `text_cache.py` caches whatever depends
+on the SQL alone.
 
 Start with `statement.py`.
 It may import no other package.

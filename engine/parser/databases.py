@@ -92,14 +92,11 @@ def _option(words: Words) -> dict[str, str]:
     option = next((known for known in ("OWNER", "TEMPLATE", *_FIXED) if words.take(*known.split())), None)
     if option is None:
         raise words.error()
-    if words.take("=-"):
-        value = f"-{words.value()}"
-    else:
-        words.take("=")
-        if words.take("DEFAULT"):
-            return {}
-        is_name = words.next is not None and words.next.kind in (Kind.WORD, Kind.QUOTED)
-        value = _name(words) if is_name else "-" * words.take("-") + words.value()
+    words.take("=")
+    if words.take("DEFAULT"):
+        return {}
+    is_name = words.next is not None and words.next.kind in (Kind.WORD, Kind.QUOTED)
+    value = _name(words) if is_name else "-" * words.take("-") + words.value()
     if option not in _FIXED:
         return {option: value}
     if value.lower().replace("utf-8", "utf8") not in _FIXED[option]:

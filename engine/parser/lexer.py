@@ -85,6 +85,7 @@ _TAG = rf"[^{_BLANKS}!-/:-@\[-^`{{-~]"
 _DIGITS = "[0-9]+(?:_[0-9]+)*"
 
 # The order of the groups is that of Kind: `lastindex` of a match is its kind. Strings with a prefix come before words.
+# A sign after `=` belongs to the value, as in DuckDB.
 PATTERN = re.compile(
     rf"""
       ((?!(?:[eExX]|[uU]&)'){_LETTER}{_NAME}*)
@@ -96,7 +97,7 @@ PATTERN = re.compile(
     | (--[^\n\r]*)
     | (/\*)
     | ((?:[eExX]|[uU]&)?'|["`]|\$(?:{_LETTER}{_TAG}*)?\$)
-    | ([-+*/<>=~!@\#%^&|:]+?(?=--|/\*|[^-+*/<>=~!@\#%^&|:]|$)|.)
+    | (=(?=[-+]) | [-+*/<>=~!@\#%^&|:]+?(?=--|/\*|[^-+*/<>=~!@\#%^&|:]|$)|.)
     """,
     re.VERBOSE | re.DOTALL,
 )

@@ -127,21 +127,12 @@ def _assignment(reader: Reader, first: int, end: int) -> tuple[tuple[str, ...], 
     closing = reader.closing(first) if reader.symbol(first) == "(" else None
     names = reader.names(first, first + 1) if closing is None else reader.names(first + 1, closing)
     equals = first + 1 if closing is None else closing + 1
-    # `=-1` is one lexeme: what stands behind the sign of equality belongs to the value.
-    sign = reader.symbol(equals)
-    if names is None or not sign.startswith("=") or (sign == "=" and equals + 1 == end):
+    if names is None or reader.symbol(equals) != "=" or equals + 1 == end:
         return None
     if len(names) == 1:
-        return names, [_assigned(reader, equals, end)]
+        return names, [reader.value(equals + 1, end)]
     opening = equals + (2 if reader.word(equals + 1) == "ROW" else 1)
-    if sign != "=" or reader.symbol(opening) != "(" or reader.closing(opening) != end - 1:
+    if reader.symbol(opening) != "(" or reader.closing(opening) != end - 1:
         return None
     spans = reader.listed(opening + 1, end - 1)
     return (names, [reader.value(*span) for span in spans]) if len(spans) == len(names) else None
-
-
-def _assigned(reader: Reader, equals: int, end: int) -> Piece | None:
-    sign = reader.lexemes[equals]
-    if sign.text == "=":
-        return reader.value(equals + 1, end)
-    return Piece(reader.text[sign.start + 1 : reader.lexemes[end - 1].end], sign.start + 1)

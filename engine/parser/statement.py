@@ -10,6 +10,7 @@ from functools import cached_property
 
 from .alter import Alteration, parse_alter
 from .classify import Classified, StatementKind, classify, names_files
+from .configuration import Configuration, parse_configuration
 from .explain import ExplainParts, parse_explain
 from .fingerprint import number_parameters
 from .insert import InsertParts, parse_insert
@@ -81,6 +82,11 @@ class Statement:
     def alteration(self) -> Alteration:
         """The parts of an ALTER. Any other statement has none."""
         return parse_alter(self.text) if self.verb == "ALTER" else Alteration(self.text)
+
+    @cached_property
+    def configuration(self) -> Configuration:
+        """What a SET, RESET, USE or PRAGMA says."""
+        return parse_configuration(self.text)
 
     @cached_property
     def maintenance(self) -> Maintenance | None:

@@ -36,6 +36,7 @@ from ...gateway.outline import (
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...parser.classify import StatementKind
+from ...parser.configuration import Configuration
 from ...parser.declared_types import declared_types, redeclared
 from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...parser.names import object_name
@@ -97,10 +98,10 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
             return copy_database(context, sql, lexemes)
 
 
-def pragma(context: Context, lexemes: list[Lexeme]) -> Result | None:
+def pragma(context: Context, parsed: Configuration) -> Result | None:
     """PRAGMA import_database and copy_database, which are IMPORT and COPY FROM DATABASE; None for another PRAGMA."""
-    name = lexemes[1].identifier.lower() if len(lexemes) > 1 else ""
-    arguments = [lexeme for lexeme in lexemes[3:-1] if lexeme.text != ","]
+    name = parsed.name if parsed.verb == "PRAGMA" else ""
+    arguments = [lexeme for lexeme in parsed.value[1:-1] if lexeme.text != ","]
     if name == "import_database" and len(arguments) == 1:
         text = f"IMPORT DATABASE {arguments[0].text}"
     elif name == "copy_database" and len(arguments) == 2:

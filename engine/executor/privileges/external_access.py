@@ -90,9 +90,9 @@ def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
                 (uses_of_query, body[first.end :]) if first.upper == "TABLE" else (uses_of_expressions, body)
             )
         case StatementKind.SETTING:
-            equals = next((lexeme for lexeme in lexemes if lexeme.text == "=" or lexeme.upper == "TO"), None)
-            if equals is not None and "(" in sql[equals.end :]:
-                yield uses_of_expressions, sql[equals.end :].rstrip("; \n")
+            parsed = statement.configuration
+            if parsed.assigns and "(" in parsed.value_sql:
+                yield uses_of_expressions, parsed.value_sql
         case _:
             # EXECUTE, CREATE TYPE: only in parentheses there is more than a name.
             opening = next((index for index, lexeme in enumerate(lexemes) if lexeme.text == "("), None)

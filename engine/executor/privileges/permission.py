@@ -23,13 +23,12 @@ from ...errors import Error
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
 from ...parser.classify import CREATE_OBJECT, ROW_WRITES, StatementKind
-from ...parser.explain import parse_explain
-from ...parser.lexer import Kind, Lexeme, scan, significant
+from ...parser.configuration import Configuration
+from ...parser.lexer import Kind, Lexeme, scan
 from ...parser.literal_rows import without_rows
 from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
 from ...settings import SESSION_SETTINGS
-from ..settings.duckdb_settings import parts_of
 from .uses import unreadable
 
 if TYPE_CHECKING:
@@ -66,7 +65,6 @@ _MAY_REACH_OUT = ROW_WRITES | {
     StatementKind.PREPARED,
 }
 """Kinds of which it has one where they use files, secrets and the like."""
-_TOLD_BY_WORDS = frozenset({StatementKind.QUERY, StatementKind.SETTING, StatementKind.PREPARED})
 _INSIDE = "\0inside"
 """In the place of a user: what is remembered is that a shape of statements uses nothing but the database."""
 
@@ -179,27 +177,23 @@ def _is_recorded(context: Context, statement: Statement) -> bool:
     if statement.kind in _RECORDED:
         return True
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
-        body = sql[parse_explain(sql).body_start :] if statement.kind is StatementKind.EXPLAIN else ""
+        body = sql[statement.explain.body_start :] if statement.kind is StatementKind.EXPLAIN else ""
         return bool(body) and _is_recorded(context, Statement(body))
     if statement.kind not in _MAY_REACH_OUT:
         return False
-    if statement.kind in _TOLD_BY_WORDS:
-        lexemes = significant(sql)
-        if statement.kind is StatementKind.SETTING and _reaches_other_sessions(lexemes):
-            return True
-        if statement.kind is StatementKind.QUERY and lexemes[0].upper == "CREATE":
-            return True  # CREATE SECRET
-        if lexemes[0].upper == "PREPARE":
-            return False  # Its EXECUTE has a line.
+    if statement.kind is StatementKind.SETTING and _reaches_other_sessions(statement.configuration):
+        return True
+    if statement.kind is StatementKind.QUERY and statement.verb == "CREATE":
+        return True  # CREATE SECRET
+    if statement.verb == "PREPARE":
+        return False  # Its EXECUTE has a line.
     return not _stays_inside(context, statement)
 
 
-def _reaches_other_sessions(lexemes: list[Lexeme]) -> bool:
+def _reaches_other_sessions(parsed: Configuration) -> bool:
     """Whether a SET, PRAGMA and the like is of more than the session."""
-    verb, scope, name, _ = parts_of(lexemes)
-    is_global = [lexeme.upper for lexeme in lexemes[1:2]] == ["GLOBAL"] or (
-        name in SESSION_SETTINGS and SESSION_SETTINGS[name].is_global
-    )
+    verb, scope, name = parsed.verb, parsed.scope, parsed.name
+    is_global = scope == "GLOBAL" or (name in SESSION_SETTINGS and SESSION_SETTINGS[name].is_global)
     is_own = (
         scope == "VARIABLE" or name in SESSION_SETTINGS or name in LOCAL_SETTINGS or name in HARMLESS_TABLES
     )

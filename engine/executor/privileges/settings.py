@@ -5,40 +5,31 @@ from __future__ import annotations
 from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
 from ...access.rights import Right
 from ...access.roles import RELATION
-from ...parser.lexer import Lexeme, significant
+from ...parser.configuration import Configuration
+from ...parser.lexer import significant
 from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
-from ..settings.duckdb_settings import parts_of
 from .checker import Checker
 from .refusals import denied
 from .uses import unreadable
 
 
 def setting(checker: Checker, statement: Statement) -> None:
-    sql = statement.text
-    lexemes = significant(sql)
-    verb = lexemes[0].upper
-    if verb in ("INSTALL", "LOAD"):
+    parsed = statement.configuration
+    if parsed.verb in ("INSTALL", "LOAD"):
         checker.judge.require(Right.LOAD_EXTENSIONS)
-        return
-    if verb == "PRAGMA":
-        _pragma(checker, sql, lexemes)
-        return
-    if verb == "USE":
-        return
-    scope, name = parts_of(lexemes)[1:3]
-    equals = next((index for index, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), None)
-    if verb == "SET" and equals is not None:
-        value = [lexeme for lexeme in lexemes[equals + 1 :] if lexeme.text != ";"]
-        if len(value) > 1 or any(lexeme.text == "(" for lexeme in value):
-            checker.expressions(value, sql)
-    is_global = len(lexemes) > 1 and lexemes[1].upper == "GLOBAL"
-    _check_setting(checker, name, is_variable=scope == "VARIABLE", is_global=is_global)
+    elif parsed.verb == "PRAGMA":
+        _pragma(checker, parsed)
+    elif parsed.verb != "USE":
+        if parsed.constant is None:
+            checker.expressions(parsed.value, parsed.text)
+        _check_setting(checker, parsed)
 
 
-def _check_setting(checker: Checker, name: str, *, is_variable: bool, is_global: bool) -> None:
-    if is_variable:
+def _check_setting(checker: Checker, parsed: Configuration) -> None:
+    name, is_global = parsed.name, parsed.scope == "GLOBAL"
+    if parsed.scope == "VARIABLE":
         if name.startswith("duckraft"):
             raise denied(f'variable "{name}" is internal to duckraft')
         return
@@ -50,11 +41,10 @@ def _check_setting(checker: Checker, name: str, *, is_variable: bool, is_global:
         raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")
 
 
-def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
-    name = lexemes[1].identifier.lower() if len(lexemes) > 1 else ""
-    if any(lexeme.text == "=" for lexeme in lexemes[2:3]):
-        _check_setting(checker, name, is_variable=False, is_global=False)
-        checker.words(sql[lexemes[2].end :])
+def _pragma(checker: Checker, parsed: Configuration) -> None:
+    name = parsed.name
+    if parsed.assigns:
+        _check_setting(checker, parsed)
     elif name == "force_checkpoint":
         checker.judge.require(Right.OPERATE)
     else:
@@ -63,7 +53,7 @@ def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
             raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")
         if isinstance(needed, Right):
             checker.judge.require(needed)
-        checker.words(sql[lexemes[1].end :])
+    checker.words(parsed.value_sql)
 
 
 def operate(checker: Checker, statement: Statement) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...parser.configuration import parse_configuration
+from ...parser.lexer import first_word
 from ...storage import duck
 from ...types import Parameters, quote_identifier, quote_string
 
@@ -35,7 +37,7 @@ def settings(context: Context) -> dict[str, Setting]:
 
 def _switches_node(sql: str) -> bool:
     """Whether a statement is a PRAGMA without a value: those switch something of the whole node on or off."""
-    return sql.lstrip()[:6].upper() == "PRAGMA" and "=" not in sql
+    return first_word(sql) == "PRAGMA" and not parse_configuration(sql).assigns
 
 
 def statement(context: Context, name: str, setting: Setting) -> str:

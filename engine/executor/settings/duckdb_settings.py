@@ -16,35 +16,30 @@ from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result, columns_of
-from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.configuration import Configuration
 from ...storage import duck
 from ...storage.directory import file_error
 from ...storage.settings import SETTLED
 from ...types import quote_identifier, quote_string
 from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
 
-_SCOPES = frozenset({"SESSION", "GLOBAL", "LOCAL", "VARIABLE"})
 _ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, SETTLED))
 """A write that runs on a shard has the session's value of these, too."""
 _BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
 
 
-def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> Result:
     """Run a SET, RESET or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
-    written, lexemes = sql, significant(sql)
-    verb, scope, name, value = parts_of(lexemes)
-    is_assignment = verb in ("SET", "RESET") or (
-        verb == "PRAGMA" and [one.text for one in lexemes[2:3]] == ["="]
-    )
-    if is_assignment and scope != "VARIABLE":
+    sql, verb, scope, name = parsed.text, parsed.verb, parsed.scope, parsed.name
+    if parsed.assigns and scope != "VARIABLE":
         name = canonical(name)
         _check_is_classified(name)
         if verb != "RESET":
-            _check_is_harmless(name, value, is_plain=lexemes[-2:][0].text.upper() in ("TO", "="))
+            _check_is_harmless(name, parsed)
         if name in SESSION_ONLY:
-            sql = _for_session(sql, lexemes, name)
+            sql = _for_session(parsed, name)
         elif name == "temp_directory":
-            sql = _checked_temp_directory(gateway, connections.gateway, sql, lexemes)
+            sql = _checked_temp_directory(gateway, connections.gateway, parsed)
         elif name == "enable_external_access" and verb != "RESET":
             _keep_access_to_shards(gateway, connections.gateway)
     if scope == "VARIABLE":
@@ -55,11 +50,9 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
     if verb == "PRAGMA" and [column.name for column in columns] != ["Success"]:
         return Result(columns, verb, source=connections.gateway)
     is_local = _is_local(connections.gateway, name)
-    is_shared = is_assignment and (lexemes[1].upper == "GLOBAL" or not (was_local or is_local))
+    is_shared = parsed.assigns and (scope == "GLOBAL" or not (was_local or is_local))
     if is_shared and scope != "VARIABLE" and name not in SESSION_ONLY:
-        _keep_global(
-            gateway, name, None if verb == "RESET" else given_value(connections.gateway, written, lexemes)
-        )
+        _keep_global(gateway, name, given_value(connections.gateway, parsed))
     if name == "threads":
         gateway.threads = duck.thread_count(connections.gateway)
     if scope == "VARIABLE" and verb == "SET":
@@ -69,9 +62,9 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
         or scope == "VARIABLE"
         or was_local
         or is_local
-        or (verb == "PRAGMA" and not value)
+        or (verb == "PRAGMA" and not parsed.assigns)
     ):
-        connections.repeat_on_shards(f"{scope} {name}", sql)
+        connections.repeat_on_shards(f"VARIABLE {name}" if scope == "VARIABLE" else f" {name}", sql)
     gateway.settings_version += 1
     return Result((), verb)
 
@@ -85,44 +78,16 @@ def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
     gateway.global_settings = others if value is None else {**others, name: value}
 
 
-def parts_of(lexemes: list[Lexeme]) -> tuple[str, str, str, str]:
-    """(verb, VARIABLE or nothing, name, value): the name folded, the value as bare as it can be compared."""
-    verb = lexemes[0].upper
-    index, scope = 1, ""
-    if index < len(lexemes) and lexemes[index].upper in _SCOPES:
-        scope = "VARIABLE" if lexemes[index].upper == "VARIABLE" else ""
-        index += 1
-    if verb == "USE":
-        return verb, "", "schema", _bare(lexemes[1:])
-    name = lexemes[index].identifier.lower() if index < len(lexemes) else ""
-    rest = lexemes[index + 1 :]
-    if name == "time" and rest and rest[0].upper == "ZONE":
-        return verb, scope, "timezone", _bare(rest[1:])
-    if rest and (rest[0].text == "=" or rest[0].upper == "TO"):
-        return verb, scope, name, _bare(rest[1:])
-    return verb, scope, name, ""
-
-
-def given_value(connection: duck.Connection, sql: str, lexemes: list[Lexeme]) -> str | None:
+def given_value(connection: duck.Connection, parsed: Configuration) -> str | None:
     """The value that a SET or PRAGMA gives, as text; None for none, and for DEFAULT. Raises errors.Error."""
-    at = next((at for at, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), None)
-    value = lexemes[at + 1 :] if at is not None else [one for one in lexemes[-1:] if one.kind is Kind.STRING]
-    if not value or value[0].upper == "DEFAULT":
+    if parsed.resets or not (parsed.assigns and parsed.value):
         return None
-    if len(value) == 1:
-        return value[0].identifier if value[0].string is None else value[0].string
-    if any(one.upper in ("SELECT", "FROM") for one in value):
+    if parsed.constant is not None:
+        return parsed.constant
+    if any(one.upper in ("SELECT", "FROM") for one in parsed.value):
         raise ProgrammingError("SET value cannot contain subqueries", sqlstate="42000")
-    text = duck.rows(connection, f"SELECT CAST(({sql[value[0].start :]}\n) AS VARCHAR)")[0][0]
+    text = duck.rows(connection, f"SELECT CAST(({parsed.value_sql}) AS VARCHAR)")[0][0]
     return "NULL" if text is None else str(text)
-
-
-def _bare(lexemes: list[Lexeme]) -> str:
-    """A name or a string without its quotes, folded."""
-    texts = (
-        lexeme.text.strip("'") if lexeme.kind is Kind.STRING else lexeme.identifier for lexeme in lexemes
-    )
-    return "".join(texts).lower()
 
 
 def _check_is_classified(name: str) -> None:
@@ -143,24 +108,22 @@ def _check_is_classified(name: str) -> None:
             )
 
 
-def _for_session(sql: str, lexemes: list[Lexeme], name: str) -> str:
+def _for_session(parsed: Configuration, name: str) -> str:
     """The statement with the scope SESSION: without one, DuckDB gives some settings to the whole instance."""
-    if lexemes[1].upper == "GLOBAL":
+    if parsed.scope == "GLOBAL":
         raise NotSupportedError(
             f'cannot set "{name}" globally because it would affect WAL replay',
             hint=f"Use SET {name} = … in each session.",
-            position=lexemes[1].start + 1,
+            position=parsed.body_start + 1,
         )
-    if lexemes[1].upper in _SCOPES:
-        return sql
-    return f"{'RESET' if lexemes[0].upper == 'RESET' else 'SET'} SESSION {sql[lexemes[1].start :]}"
+    if parsed.scope:
+        return parsed.text
+    return f"{'RESET' if parsed.verb == 'RESET' else 'SET'} SESSION {parsed.text[parsed.body_start :]}"
 
 
-def _checked_temp_directory(
-    gateway: Gateway, connection: duck.Connection, sql: str, lexemes: list[Lexeme]
-) -> str:
+def _checked_temp_directory(gateway: Gateway, connection: duck.Connection, parsed: Configuration) -> str:
     """Replayed rows pass through `temp_directory`: it must be writable, and RESET restores the database's own."""
-    path = None if lexemes[0].upper == "RESET" else given_value(connection, sql, lexemes)
+    path = given_value(connection, parsed)
     if path is None:
         return f"SET GLOBAL temp_directory = {quote_string(str(gateway.scratch.path))}"
     if path:
@@ -169,17 +132,19 @@ def _checked_temp_directory(
             TemporaryFile(dir=Path(path).expanduser()).close()
         except OSError as error:
             raise file_error(error, f'cannot use "{path}" for temporary files') from None
-    return sql
+    return parsed.text
 
 
-def _check_is_harmless(name: str, value: str, *, is_plain: bool) -> None:
-    """is_plain: whether the value stands in the statement as it is, and is no expression."""
+def _check_is_harmless(name: str, parsed: Configuration) -> None:
+    value = parsed.value_sql.strip("'\"").lower()
     if name == "default_collation" and value not in _BY_BYTES:
         raise NotSupportedError(
             "cannot change the default collation because shard keys are compared bytewise",
             hint="Use COLLATE on individual columns or expressions.",
         )
-    if name == "disabled_filesystems" and ("localfilesystem" in value or "\\" in value or not is_plain):
+    if name == "disabled_filesystems" and (
+        "localfilesystem" in value or "\\" in value or parsed.constant is None
+    ):
         raise NotSupportedError(
             "cannot disable the local file system because shards are stored in files",
             hint="Use SET enable_external_access = false to allow access only to this database's files.",

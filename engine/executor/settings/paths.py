@@ -8,6 +8,7 @@ from __future__ import annotations
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...gateway.user_catalog import SCHEMA as LISTS
+from ...parser.configuration import Configuration
 from ...parser.lexer import Lexeme
 from ...parser.names import name_at, object_name
 from ...parser.search_path import MAIN, Place, SearchPath, names_in_path
@@ -21,17 +22,17 @@ NAMES = frozenset({"search_path", "schema", "current_schema"})
 _INTERNAL = ("temp", "system")
 
 
-def set_path(context: Context, sql: str, lexemes: list[Lexeme], name: str) -> None:
-    """Run a USE, or a SET, RESET or PRAGMA of the setting with this name. Raises errors.Error."""
-    connection = context.connections.gateway
-    duck.parse(connection, sql)
-    if lexemes[1].upper == "GLOBAL":
+def set_path(context: Context, parsed: Configuration) -> None:
+    """Run a USE, or a SET, RESET or PRAGMA of one of `NAMES`. Raises errors.Error."""
+    connection, name = context.connections.gateway, parsed.name
+    duck.parse(connection, parsed.text)
+    if parsed.scope == "GLOBAL":
         raise ProgrammingError(f'option "{name}" cannot be set globally', sqlstate="42704")
-    if lexemes[0].upper == "RESET" or lexemes[-1].upper == "DEFAULT":
+    if parsed.resets:
         take_path(context, None)
         return
     is_list = name == "search_path"
-    names = _names(connection, sql, lexemes)
+    names = _names(connection, parsed)
     if not is_list and len(names) != 1:
         raise ProgrammingError(
             "SET schema takes only one schema",
@@ -81,13 +82,12 @@ def check_is_not_current(context: Context, lexemes: list[Lexeme]) -> None:
         )
 
 
-def _names(connection: duck.Connection, sql: str, lexemes: list[Lexeme]) -> list[tuple[str, ...]]:
+def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str, ...]]:
     """The names in the value that a statement gives."""
-    at = next((at for at, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), 0)
-    found = name_at(lexemes, at + 1)
-    if found is not None and found[1] == len(lexemes):
+    found = name_at(parsed.value, 0)
+    if found is not None and found[1] == len(parsed.value):
         return [found[0]]
-    return names_in_path(given_value(connection, sql, lexemes) or "")
+    return names_in_path(given_value(connection, parsed) or "")
 
 
 def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> Place:

@@ -19,13 +19,14 @@ from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.brackets import arguments
 from ...parser.classify import StatementKind
-from ...parser.lexer import Lexeme, significant
+from ...parser.configuration import Configuration, parse_configuration
+from ...parser.lexer import Lexeme
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Column, quote_string
 from ..context import Context
 from . import emulated_settings
-from .duckdb_settings import given_value, parts_of
+from .duckdb_settings import given_value
 
 FORMAT, OUTPUT = "enable_profiling", "profiling_output"
 SWITCHES = frozenset(
@@ -54,20 +55,19 @@ _DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
 """Formats in which DuckDB's client gives a profile; for the others it has `text`."""
 
 
-def switch(context: Context, sql: str) -> None:
+def switch(context: Context, parsed: Configuration) -> None:
     """Run a SET, RESET or PRAGMA of one of `SWITCHES`. Raises errors.Error."""
     before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
     with emulated_settings.judge() as judge:
         if FORMAT in before:  # It refuses a file whose name does not fit the format.
             duck.execute(judge, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
-        duck.execute(judge, sql)  # It cannot be asked what came of it: it would write the profile of that.
-    lexemes = significant(sql)
-    verb, _, name, _ = parts_of(lexemes)
+        # It cannot be asked what came of it: it would write the profile of that.
+        duck.execute(judge, parsed.text)
     form, output = before.get(FORMAT), before.get(OUTPUT)
-    value = None if verb == "RESET" else given_value(context.connections.gateway, sql, lexemes)
+    name, value = parsed.name, given_value(context.connections.gateway, parsed)
     if name.endswith("_output"):
         output = value
-    elif verb == "RESET" or name.startswith("disable") or lexemes[-1].upper == "DEFAULT":
+    elif parsed.resets or name.startswith("disable"):
         form = None
     else:
         form = value.lower() if value and name == FORMAT else form or "query_tree"
@@ -83,7 +83,7 @@ def call(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
     duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB judges the arguments.
     given = _arguments(sql, lexemes)
     if "format" not in given:
-        switch(context, f"PRAGMA {lexemes[1].identifier}")
+        switch(context, parse_configuration(f"PRAGMA {lexemes[1].identifier}"))
     for argument, name in _ARGUMENTS.items():
         if argument in given:
             context.run(f"SET {name} = {given[argument]}")

@@ -103,6 +103,7 @@ ATTACKS = [
     "CREATE TEMP VIEW u AS FROM read_text('{file}')",
     "CREATE TYPE u AS ENUM (SELECT content FROM read_text('{file}'))",
     "SET VARIABLE u = (SELECT content FROM read_text('{file}'))",
+    "SET VARIABLE u=+(SELECT size FROM read_text('{file}'))",
     "SELECT nextval('a') FROM '{file}'",
     # Statements whose text is somewhere else.
     "SELECT * FROM query('FROM read_text(''{file}'')')",

@@ -68,6 +68,7 @@ READS_SECRET = [
     "CREATE TEMP MACRO t() AS TABLE SELECT * FROM secret",
     "CREATE TYPE t AS ENUM (SELECT word FROM secret)",
     "SET VARIABLE v = (SELECT min(word) FROM secret)",
+    "SET VARIABLE v=-(SELECT min(id) FROM secret)",
     "SET threads = (SELECT min(id) FROM secret)",
     "SHOW TABLES WHERE rows > (SELECT min(id) FROM secret)",
     "SHOW COLUMNS ORDER BY (SELECT min(word) FROM secret)",

@@ -146,3 +146,7 @@ def test_a_string_stands_for_its_text(literal: str, expected: str | None) -> Non
 )
 def test_the_first_word_is_that_of_the_statement(text, word):
     assert first_word(text) == word
+
+
+def test_a_sign_is_not_part_of_an_equals_sign():
+    assert [one.text for one in significant("a=-1,b=+c=--x\n=>")] == [*"a=-1,b=+c=", "=>"]

@@ -388,7 +388,7 @@ def number_class(text: str) -> str:
 
 
 def _without_signs(lexeme: Lexeme) -> list[Lexeme]:
-    """Splits `=-` into `=` and `-`, as PostgreSQL does."""
+    """Splits `<-` into `<` and `-`, as PostgreSQL does."""
     text = lexeme.text
     if lexeme.kind is not Kind.SYMBOL or text[-1] not in "+-" or not _KEEP_SIGN.isdisjoint(text):
         return [lexeme]
