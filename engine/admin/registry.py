@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from ..errors import ProgrammingError
 from ..gateway.results.result import Result
 from ..parser.classify import classify
-from ..parser.lexer import Lexeme, significant
+from ..parser.lexer import Lexeme, leading
 from ..parser.words import Words
 from ..types import Column
 from .command import Call, Command, rows_result
@@ -110,7 +110,7 @@ BY_NAME: dict[tuple[str, ...], Command] = {command.words: command for command in
 
 def command_of(sql: str) -> Command | None:
     """The command that a statement means; None if it is no admin command."""
-    words = tuple(lexeme.upper for lexeme in significant(sql[:200]))
+    words = tuple(lexeme.upper for lexeme in leading(sql, 6))
     if words[1:3] == ("OR", "REPLACE"):
         words = (words[0], *words[3:])
     found = (BY_NAME.get(words[:length]) for length in range(min(len(words), 4), 0, -1))
@@ -161,8 +161,8 @@ def incomplete(sql: str) -> ProgrammingError:
 
 def unknown(sql: str) -> ProgrammingError | None:
     """What is wrong with a statement that DuckDB does not know, where it is nearly an admin command; else None."""
-    lexemes = significant(sql[:200])
-    words = [lexeme.upper for lexeme in lexemes[:4] if lexeme.upper]
+    lexemes = leading(sql, 4)
+    words = [lexeme.upper for lexeme in lexemes if lexeme.upper]
     if not words or words[0] in _DUCKDB_WORDS or command_of(sql) is not None:
         return None
     hint = _suggestion(words)

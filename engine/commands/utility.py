@@ -7,6 +7,7 @@ from collections.abc import Collection
 from ..admin.system_tables.population import fill_list, fill_system_tables
 from ..errors import Notice, ProgrammingError
 from ..executor.context import Context
+from ..executor.prepared_statements import deallocate, prepare, run_prepared
 from ..executor.queries.memory import room_for
 from ..executor.queries.row_numbers import with_rowids
 from ..executor.settings import paths, profiling
@@ -83,13 +84,9 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
 
 def prepared(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """PREPARE, EXECUTE, DEALLOCATE."""
-    sql = statement.text
-    from ..executor import prepared_statements as family
-
-    verb = statement.verb
-    if verb == "EXECUTE":
-        return family.run_prepared(context, sql, parameters)
-    return family.prepare(context, sql) if verb == "PREPARE" else family.deallocate(context, sql)
+    if statement.verb == "EXECUTE":
+        return run_prepared(context, statement.prepared, parameters)
+    return (prepare if statement.verb == "PREPARE" else deallocate)(context, statement.prepared)
 
 
 def database_maintenance(statement: Statement) -> str:

@@ -181,9 +181,7 @@ def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
         made = folded((statement.target or ("",))[-1])
         if made not in map(folded, frames):
             return
-    if is_definition or (
-        statement.kind is StatementKind.PREPARED and statement.text[:7].upper() == "PREPARE"
-    ):
+    if is_definition or (statement.kind is StatementKind.PREPARED and statement.verb == "PREPARE"):
         name = next(iter(frames))
         raise NotSupportedError(
             f'cannot use Python variable "{name}" in a permanent definition',

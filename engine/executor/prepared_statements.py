@@ -7,22 +7,23 @@ the arguments of EXECUTE apart and works them out.
 
 from __future__ import annotations
 
-import re
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import date
 from typing import Any
 
 from ..admin.system_tables.population import fill_system_tables
 from ..catalog.model import Catalog
-from ..errors import NotSupportedError, ProgrammingError
+from ..errors import ProgrammingError
 from ..gateway.composed import Composed, at_position, execute
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dialect import Dialect
 from ..parser.fingerprint import number_parameters
-from ..parser.lexer import Kind, Lexeme, scan, significant
+from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
 from ..parser.locking import without_row_locks
+from ..parser.prepared import PreparedCommand, parse_prepared
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..parser.writable_ctes import as_queries
@@ -37,8 +38,6 @@ VARIABLE = "duckraft_prepared"
 """The variable of the session's connection to the gateway from which `duckdb_prepared_statements()` reads."""
 
 _JUDGED, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
-_EXECUTE = re.compile(r"\s*(?:explain\s[\w\s(),]*?)?execute\s", re.IGNORECASE)
-_LONGEST_NAME = 4096
 _QUERIES = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.SHOW_CATALOG, StatementKind.COPY_TO}
 )
@@ -88,19 +87,11 @@ class Prepared:
     """The catalog that `source` was translated for."""
 
 
-def prepare(context: Context, sql: str) -> Result:
+def prepare(context: Context, command: PreparedCommand) -> Result:
     """PREPARE name AS statement. Raises errors.Error if the statement could not run."""
-    lexemes = significant(sql)
-    if len(lexemes) < 4 or lexemes[2].upper != "AS":
-        if len(lexemes) > 2 and lexemes[2].text == "(":
-            raise NotSupportedError("TypeList for prepared statement has not been implemented.")
-        raise ProgrammingError(
-            "PREPARE requires a name, AS and a statement", sqlstate="42601", position=len(sql) + 1
-        )
-    start = lexemes[3].start
-    body = sql[start:]
+    body, start = command.body, command.body_start
     kind = Statement(body).kind
-    if kind not in _QUERIES | _CHANGES or lexemes[3].upper == "CALL":
+    if kind not in _QUERIES | _CHANGES or first_word(body) == "CALL":
         word = f"{kind.value.upper().replace(' ', '_')}_STATEMENT"
         raise ProgrammingError(f"{word} is not a preparable statement", sqlstate="42601", position=start + 1)
     fill_system_tables(context.gateway, body)
@@ -109,9 +100,8 @@ def prepare(context: Context, sql: str) -> Result:
         None if kind is StatementKind.SHOW_CATALOG else _judge(context, without_row_locks(body), start, kind)
     )
     found = (lexeme.text[1:] for lexeme in scan(numbered) if lexeme.kind is Kind.PARAMETER)
-    name = lexemes[1].identifier
-    made = Prepared(name, numbered, tuple(dict.fromkeys(found)), types)
-    context.prepared = {**context.prepared, name.lower(): made}
+    made = Prepared(command.name, numbered, tuple(dict.fromkeys(found)), types)
+    context.prepared = {**context.prepared, command.key: made}
     _list(context)
     return Result((), "PREPARE")
 
@@ -127,9 +117,13 @@ def note_source(context: Context, source: str, catalog: Catalog) -> None:
 
 def executed_by(context: Context, sql: str) -> Prepared | None:
     """Returns the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
-    found = _EXECUTE.match(sql)
-    name = significant(sql[found.end() :][:_LONGEST_NAME])[:1] if found else []
-    return context.prepared.get(name[0].identifier.lower()) if name else None
+    statement = Statement(sql)
+    if statement.verb == "EXPLAIN":
+        is_route = statement.kind is StatementKind.EXPLAIN_ROUTE
+        statement = Statement(
+            statement.text[statement.body_start if is_route else statement.explain.body_start :]
+        )
+    return context.prepared.get(statement.prepared.key) if statement.verb == "EXECUTE" else None
 
 
 def translate_again(context: Context, sql: str) -> None:
@@ -138,16 +132,14 @@ def translate_again(context: Context, sql: str) -> None:
     if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
         return
     with in_dialect(context, known.dialect):
-        text = Statement(context.in_duckdb(known.source)).text
-    body = number_parameters(text[significant(text)[3].start :])
+        body = number_parameters(Statement(context.in_duckdb(known.source)).prepared.body)
     context.prepared[known.name.lower()] = replace(known, sql=body, written="", catalog=catalog)
 
 
-def run_prepared(context: Context, sql: str, parameters: Parameters) -> Result:
+def run_prepared(context: Context, command: PreparedCommand, parameters: Parameters) -> Result:
     """EXECUTE name [(arguments)]. Raises errors.Error."""
-    lexemes = significant(sql)
-    statement, values, arguments = bind(context, sql, lexemes, parameters)
-    prepared = context.prepared[lexemes[1].identifier.lower()]
+    statement, values, arguments = _bind(context, command, parameters)
+    prepared = context.prepared[command.key]
     # Asked first: the rows of the result wait on the same connection.
     names = _names(context, prepared, arguments) if statement != prepared.sql else None
     with at_position(None):
@@ -166,19 +158,18 @@ def _names(context: Context, prepared: Prepared, arguments: Parameters) -> list[
     return None if described is None else [column.name for column in described]
 
 
-def bind(
-    context: Context, sql: str, lexemes: list[Lexeme], parameters: Parameters
+def _bind(
+    context: Context, command: PreparedCommand, parameters: Parameters
 ) -> tuple[str, Parameters, Parameters]:
     """The statement that an EXECUTE runs, its values, and all arguments as Python has them. Raises errors.Error."""
-    name = lexemes[1].identifier if len(lexemes) > 1 else ""
-    prepared = context.prepared.get(name.lower())
+    name, prepared = command.name, context.prepared.get(command.key)
     if prepared is None:
         raise ProgrammingError(
             f'Prepared statement "{name}" does not exist',
             sqlstate="26000",
             hint=f"Run PREPARE {name or 'name'} AS … in this session first.",
         )
-    plain = _plain_values(lexemes[2:]) if parameters is None else None
+    plain = _plain_values(command.arguments) if parameters is None else None
     if plain is not None and prepared.parameters == tuple(str(number) for number in range(1, len(plain) + 1)):
         return prepared.sql, plain or None, plain or None
     connection = context.connections.gateway
@@ -187,8 +178,7 @@ def bind(
     ]
     duck.execute(connection, f"PREPARE {_ARGUMENTS} AS SELECT {', '.join(asked) or '1'}")
     try:
-        end = lexemes[1].end
-        given = Composed(((f"EXECUTE {_ARGUMENTS}", None), (sql[end:], end)))
+        given = Composed(((f"EXECUTE {_ARGUMENTS}", None), (command.body, command.body_start)))
         row = duck.guarded(execute(connection, given, parameters).fetchall)[0]
     finally:
         duck.clean_up(connection, f"DEALLOCATE {_ARGUMENTS}")
@@ -221,7 +211,7 @@ def _is_kept_by_python(value: Any, kind: str, text: str | None) -> bool:
     return kind in _PASSED_AS_THEY_ARE or kind.startswith("DECIMAL")
 
 
-def _plain_values(lexemes: list[Lexeme]) -> list[Any] | None:
+def _plain_values(lexemes: Sequence[Lexeme]) -> list[Any] | None:
     """The arguments of an EXECUTE, if each is a plain string, a small whole number or NULL; DuckDB need not be asked.
 
     lexemes: what stands behind the name. Measured: asking takes three times as long as a routed query.
@@ -247,26 +237,20 @@ def _plain_values(lexemes: list[Lexeme]) -> list[Any] | None:
 
 def unfolded(context: Context, sql: str, start: int, parameters: Parameters) -> tuple[str, Parameters] | None:
     """An EXPLAIN of an EXECUTE as one of the statement that it runs; None for every other. start: what is explained."""
-    if sql[start : start + 7].upper() != "EXECUTE":
+    if first_word(sql[start:]) != "EXECUTE":
         return None
     body = " " * start + sql[start:]
     with at_position(None):
-        statement, values, _ = bind(context, body, significant(body), parameters)
+        statement, values, _ = _bind(context, parse_prepared(body), parameters)
     return sql[:start] + statement, values
 
 
-def deallocate(context: Context, sql: str) -> Result:
+def deallocate(context: Context, command: PreparedCommand) -> Result:
     """DEALLOCATE [PREPARE] name; ALL forgets every one. A name that is not there is none to forget, as in DuckDB."""
-    lexemes = [lexeme for lexeme in significant(sql)[1:] if lexeme.upper != "PREPARE"]
-    if len(lexemes) != 1:
-        raise ProgrammingError(
-            "DEALLOCATE requires exactly one name", sqlstate="42601", position=len(sql) + 1
-        )
-    if lexemes[0].upper == "ALL":
+    if not command.name:
         context.prepared = {}
     else:
-        name = lexemes[0].identifier.lower()
-        context.prepared = {known: kept for known, kept in context.prepared.items() if known != name}
+        context.prepared = {known: kept for known, kept in context.prepared.items() if known != command.key}
     _list(context)
     return Result((), "DEALLOCATE")
 

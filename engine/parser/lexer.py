@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterator
 from enum import IntEnum
 from functools import lru_cache
+from itertools import islice
 
 from ..lazy import dataclass, regex
 
@@ -167,8 +168,13 @@ def first_word(text: str) -> str:
     """Return the word that a statement begins with, in upper case, or an empty string. The rest is not tokenized."""
     if plain := _PLAIN_START.match(text):
         return plain[1].upper()
-    return next(
-        (one.upper for one in read_lexemes(text) if one.kind is not Kind.COMMENT and one.text != ";"), ""
+    return "".join(one.upper for one in leading(text, 1))
+
+
+def leading(text: str, count: int) -> list[Lexeme]:
+    """Return the first lexemes of a statement, after comments of any length. The rest is not tokenized."""
+    return list(
+        islice((one for one in read_lexemes(text) if one.kind is not Kind.COMMENT and one.text != ";"), count)
     )
 
 

@@ -17,6 +17,7 @@ from .insert import InsertParts, parse_insert
 from .lexer import first_word, significant
 from .locking import LockStatement, parse_lock
 from .maintenance import Maintenance, parse_maintenance
+from .prepared import PreparedCommand, parse_prepared
 from .split import single_statement
 from .table_lists import drop_cascades
 from .target import name_of_target
@@ -89,6 +90,11 @@ class Statement:
         return parse_configuration(self.text)
 
     @cached_property
+    def prepared(self) -> PreparedCommand:
+        """What a PREPARE, EXECUTE or DEALLOCATE says."""
+        return parse_prepared(self.text)
+
+    @cached_property
     def maintenance(self) -> Maintenance | None:
         """What a CHECKPOINT, VACUUM, ANALYZE or OPTIMIZE says; None for any other statement."""
         return parse_maintenance(self.text)
@@ -99,15 +105,16 @@ class Statement:
         return self.kind is StatementKind.DROP and drop_cascades(self.text)
 
     @cached_property
-    def commented_kind(self) -> str:
-        """The word after COMMENT ON; empty for any other statement."""
-        lexemes = significant(self.text) if self.kind is StatementKind.COMMENT else []
-        return lexemes[2].upper if len(lexemes) > 2 else ""
+    def target_kind(self) -> str:
+        """The kind of object that DDL names. Unlike `object_kind`, it also covers ALTER and COMMENT ON."""
+        if self.kind is StatementKind.COMMENT:
+            return "".join(lexeme.upper for lexeme in significant(self.text)[2:3])
+        return self.alteration.object_kind if self.kind is StatementKind.ALTER else self.object_kind
 
     @property
     def targets_index(self) -> bool:
         """Whether it drops or comments on an index, and so does not name the table that it changes."""
-        return (self.object_kind if self.kind is StatementKind.DROP else self.commented_kind) == "INDEX"
+        return self.kind in (StatementKind.DROP, StatementKind.COMMENT) and self.target_kind == "INDEX"
 
     @property
     def object_kind(self) -> str:

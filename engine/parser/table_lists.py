@@ -5,16 +5,14 @@ Leaves to others: what is no such list, which DuckDB judges.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from ..errors import NotSupportedError
 from ..types import quote_identifier
-from .lexer import Lexeme, significant
+from .lexer import Lexeme, first_word, significant
 from .names import name_at
 from .target import start_of_target
 
-_LISTED = re.compile(r"\s*(?:drop|truncate)\s[^;]*,", re.IGNORECASE)
 _BEHIND: tuple[list[str], ...] = (
     [],
     ["RESTRICT"],
@@ -55,7 +53,8 @@ def restarts_identity(sql: str) -> bool:
 def dropped_names(sql: str) -> list[Name] | None:
     """The tables that a DROP TABLE [IF EXISTS] names; None if it is written in another way."""
     lexemes = significant(sql)
-    return _names(lexemes, start_of_target(lexemes), _BEHIND_DROP)
+    is_conditional = [lexeme.upper for lexeme in lexemes[2:4]] == ["IF", "EXISTS"]
+    return _names(lexemes, 4 if is_conditional else 2, _BEHIND_DROP)
 
 
 def drop_cascades(sql: str) -> bool:
@@ -67,7 +66,7 @@ def drop_cascades(sql: str) -> bool:
 
 def one_by_one(sql: str) -> Sequence[str]:
     """What a TRUNCATE or DROP TABLE of several tables does, as a statement for each; any other statement as it is."""
-    if _LISTED.match(sql) is None:
+    if first_word(sql) not in ("DROP", "TRUNCATE") or "," not in sql:
         return (sql,)
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes[:2]]
@@ -77,7 +76,7 @@ def one_by_one(sql: str) -> Sequence[str]:
         verb, names = "DROP TABLE", dropped_names(sql)
     else:
         return (sql,)
-    if names is None:
+    if names is None or len(names) == 1:
         return (sql,)
     return [on_one(verb, name) for name in names]
 

@@ -10,7 +10,6 @@ Leaves to others: which records are due (`journal.py`), catalogs (`following.py`
 from __future__ import annotations
 
 import logging
-import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,6 +23,7 @@ from ..commands.ddl.dropped_indexes import warn
 from ..commands.ddl.row_versions import is_about_rows, may_be_from_old_versions, rewrite
 from ..errors import Error, LogDamagedError
 from ..gateway.gateway import Gateway
+from ..parser.lexer import first_word
 from ..parser.target import name_of_target
 from ..storage import duck, settings, shard
 from ..storage.error_monitor import OUT_OF_MEMORY
@@ -46,7 +46,7 @@ _MOST_RESTARTS = 3
 _PATIENCE_S = 30.0
 """How long to try again what meets the open transactions of sessions that have yet to hear that they lost."""
 
-_DEFINITION = re.compile(r"\s*(?:ALTER|CREATE|DROP)\b", re.IGNORECASE)
+_DDL_VERBS = ("ALTER", "CREATE", "DROP")
 
 _Operations = Mapping[int, Sequence[tuple[int, bytes]]]
 """By shard: (index, operations) pairs."""
@@ -197,7 +197,9 @@ class Replay:
     def _rewrite_for(self, change: Change, error: Error) -> bool:
         """Rewrite the tables of DDL that has failed over the row versions of this node's readers; whether any was."""
         texts = (one.sql for part in self._by_shard([change]).values() for one in _decoded(part))
-        names = {name[-2:] for sql in texts if _DEFINITION.match(sql) and (name := name_of_target(sql))}
+        names = {
+            name[-2:] for sql in texts if first_word(sql) in _DDL_VERBS and (name := name_of_target(sql))
+        }
         tables = filter(None, map(self._gateway.find_table, names))
         hindered = [table for table in tables if may_be_from_old_versions(self._gateway, table, error)]
         return bool(hindered) and all(rewrite(self._gateway, table) for table in hindered)
@@ -271,7 +273,7 @@ class Replay:
         defines = False
         for operation in joined(_decoded(operations)):
             keyed.apply(operation)
-            defines = defines or _DEFINITION.match(operation.sql) is not None
+            defines = defines or first_word(operation.sql) in _DDL_VERBS
         return defines
 
     def _roll_back(self, by_shard: _Operations) -> None:

@@ -12,7 +12,6 @@ Leaves to others: reading the archive, and trying again (`standby.py`).
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import astuple, replace
@@ -30,6 +29,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import is_on, last_change
 from ...gateway.shards.standby_position import begin_following, followed, note_followed
+from ...parser.lexer import first_word
 from ...replication.following import follow
 from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, joined
@@ -43,7 +43,7 @@ TOGETHER_BYTES = 1 << 20
 """So many commits, or so much of them, are made one at most."""
 
 _LOCK_S = 1.0
-_DEFINITION = re.compile(r"\s*(?:ALTER|CREATE|DROP|COMMENT)\b", re.IGNORECASE)
+_DDL_VERBS = ("ALTER", "CREATE", "DROP", "COMMENT")
 
 
 def place_of(gateway: Gateway, source: Source) -> Place:
@@ -330,7 +330,7 @@ def _place_at(change: Change) -> Place:
 
 
 def _defines(commit: Commit) -> bool:
-    return any(_DEFINITION.match(operation.sql) for _, operation in commit.operations())
+    return any(first_word(operation.sql) in _DDL_VERBS for _, operation in commit.operations())
 
 
 def _size_bytes(operation: Operation) -> int:

@@ -21,11 +21,13 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
+from ...parser.classify import classify
 from ...parser.constraints import index_clause, indexed_columns
 from ...parser.edits import blanked
 from ...parser.lexer import significant
-from ...parser.names import name_at, object_name
+from ...parser.names import object_name
 from ...parser.table_lists import drop_cascades, dropped_names
+from ...parser.target import find_target
 from ...storage import duck
 from ...types import quote_identifier
 from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
@@ -37,21 +39,18 @@ from .unique_keys import check_index, free_name, is_global_index, key_of_index
 
 def create_index(context: Context, sql: str) -> Result:
     """Run a CREATE INDEX. The caller holds the write lock. Raises errors.Error."""
-    gateway, connections, lexemes = context.gateway, context.connections, significant(sql)
-    at = next((index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), len(lexemes))
-    found = name_at(lexemes, at)
+    gateway, connections, found = context.gateway, context.connections, find_target(sql)
     table = gateway.find_listed(found[0]) if found is not None else None
     if found is None or table is None:
         duck.execute(connections.gateway, sql)
         return Result((), "CREATE INDEX")
-    words = [lexeme.upper for lexeme in lexemes[:at]]
     name = object_name(sql, "INDEX")[-1]
     index = table.schema, name
     is_local = gateway.catalog.table_with_index(*index) or homes_of_index(
         gateway.instance, gateway.catalog, index
     )
     if is_local or with_index(gateway, index):
-        if "EXISTS" in words:
+        if classify(sql).if_exists:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
     sql, keyed = _without_kept_key(gateway, connections, table, sql)
@@ -60,7 +59,7 @@ def create_index(context: Context, sql: str) -> Result:
             gateway.views.publish(gateway.catalog.with_table(keyed))
         alter_in_groups(context, table, sql)
         return Result((), "CREATE INDEX")
-    start, end = lexemes[at].start, lexemes[found[1] - 1].end
+    _, start, end = found
     if table.has_bare_shards:
         create = Composed(((sql[:start], 0), (quote_identifier(table.name), None), (sql[end:], end)))
         _create_in_catalog(context, keyed, name, create)

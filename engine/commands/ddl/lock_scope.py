@@ -56,7 +56,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
 
 def _own_scope(context: Context, statement: Statement) -> DdlScope:
     gateway, name = context.gateway, statement.target or ("",)
-    about = statement.object_kind or statement.alteration.object_kind or statement.commented_kind
+    about = statement.target_kind
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
         return DdlScope()
     if about == "SCHEMA":

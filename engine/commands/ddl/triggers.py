@@ -162,10 +162,8 @@ def _keep(gateway: Gateway, triggers: list[Trigger]) -> None:
 
 def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     """What a statement alters, drops or replaces."""
-    sql, kind = statement.text, statement.object_kind
-    if statement.kind is StatementKind.ALTER:
-        kind = statement.alteration.object_kind
-    elif statement.kind is not StatementKind.DROP:
+    sql, kind = statement.text, statement.target_kind
+    if statement.kind not in (StatementKind.ALTER, StatementKind.DROP):
         if statement.kind not in CREATE_OBJECT or not statement.or_replace:
             return set()
         kind = definition_kind(sql, kind)

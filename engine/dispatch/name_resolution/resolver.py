@@ -148,10 +148,11 @@ class Resolver:
 
     def note_prepared(self, sql: str) -> None:
         """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""
-        lexemes = significant(sql) if first_word(sql) == "PREPARE" else []
-        known = self._context.prepared.get(lexemes[1].identifier.lower()) if len(lexemes) > 3 else None
-        if known is not None:
-            written = number_parameters(Statement(sql).text[lexemes[3].start :])
+        statement = Statement(sql)
+        if statement.verb != "PREPARE" or statement.kind is not StatementKind.PREPARED:
+            return
+        if (known := self._context.prepared.get(statement.prepared.key)) is not None:
+            written = number_parameters(statement.prepared.body)
             self._context.prepared[known.name.lower()] = replace(known, written=written)
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:

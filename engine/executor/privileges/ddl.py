@@ -14,7 +14,6 @@ from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...parser.names import folded, name_at, object_name
 from ...parser.on_commit import cut_on_commit
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
 from ...storage import duck
 from .checker import Checker, in_database
 from .object_checks import query_of_view
@@ -158,18 +157,15 @@ def _type(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
 def of_owner(checker: Checker, statement: Statement) -> None:
     """ALTER, DROP, COMMENT, CREATE INDEX: for the owner."""
     sql = statement.text
-    lexemes = significant(sql)
-    kind = statement.object_kind or (lexemes[1].upper if len(lexemes) > 1 else "")
-    if statement.kind is StatementKind.COMMENT:
-        kind = lexemes[2].upper if len(lexemes) > 2 else ""
+    kind = statement.target_kind
     if statement.kind is StatementKind.DROP:
-        _check_one_name(lexemes)
+        _check_one_name(significant(sql))
     if statement.kind is StatementKind.CREATE_INDEX or kind == "INDEX":
         _index(checker, statement)
         return
     if kind not in OBJECT_KINDS:
         raise _for_superusers(checker, statement, kind)
-    name = name_of_target(sql)
+    name = statement.target
     if not name:
         raise unreadable()
     for known in OBJECT_KINDS[kind]:

@@ -110,10 +110,9 @@ def merge(checker: Checker, statement: Statement) -> None:
 def copy_from(checker: Checker, statement: Statement) -> None:
     checker.judge.require(Right.READ_FILES)
     checker.words(statement.text)
-    found = name_at(significant(statement.text), 1)
-    if found is None:
+    if statement.target is None:
         raise unreadable()
-    checker.judge.check_relation(found[0], TableRight.INSERT)
+    checker.judge.check_relation(statement.target, TableRight.INSERT)
 
 
 def copy_to(checker: Checker, statement: Statement) -> None:
@@ -135,25 +134,16 @@ def copy_to(checker: Checker, statement: Statement) -> None:
 
 
 def prepared(checker: Checker, statement: Statement) -> None:
-    sql = statement.text
-    lexemes = significant(sql)
-    verb = lexemes[0].upper
-    if verb == "PREPARE" and len(lexemes) > 3:
-        # What is no statement that can be prepared is told by who prepares it.
-        at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper == "AS"), 2)
-        checker.inner(sql[lexemes[at].end :])
-    if verb == "EXECUTE" and len(lexemes) > 1:
-        # EXPLAIN would not come by here again with what it runs.
-        prepared = checker.context.prepared.get(lexemes[1].identifier.lower())
-        if prepared is not None:
-            checker.inner(prepared.sql)
-    if verb == "EXECUTE" and len(lexemes) > 3:
-        rest = [lexeme for lexeme in lexemes[2:] if lexeme.text != ";"]
+    command = statement.prepared
+    if statement.verb == "PREPARE":
+        checker.inner(command.body)
+    if statement.verb == "EXECUTE" and (known := checker.context.prepared.get(command.key)):
+        checker.inner(known.sql)  # EXPLAIN would not come by here again with what it runs.
+    if len(rest := list(command.arguments)) > 1:
         if rest[0].text != "(" or matching_parenthesis(rest, 0) != len(rest) - 1:
             raise unreadable()
-        text = sql[rest[0].start : rest[-1].end]
         # The arguments may have names: `EXECUTE q(a := 1)`, as those of a function.
-        checker.query(f"SELECT row{text}\n")
+        checker.query(f"SELECT row{command.body}\n")
 
 
 def lock(checker: Checker, statement: Statement) -> None:

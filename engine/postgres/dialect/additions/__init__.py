@@ -17,6 +17,7 @@ from ....executor.remote.read_consistency import catch_up
 from ....gateway.services.databases import MAIN
 from ....parser.declared_types import with_types_in_full
 from ....parser.dialect import Dialect
+from ....parser.lexer import first_word, leading
 from ....storage import duck
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
@@ -43,7 +44,6 @@ _CONCERNED = re.compile(
 
 _WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
 _GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
-_DEFINES = re.compile(r"\s*(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
 _OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
 """Our relations and functions, and the types that stand for OIDs and vectors of these."""
 
@@ -106,9 +106,10 @@ def translated(
     name. values: of the parameters, from whoever asks again for each run of a text of which `goes_by_values` says so.
     Raises errors.Error.
     """
-    if _DEFINES.match(sql) is not None:
+    verb = first_word(sql)
+    if verb in ("CREATE", "ALTER") and any(one.upper == "TABLE" for one in leading(sql, 6)):
         sql = with_types_in_full(sql)
-    if sql.lstrip()[:8].lower() == "prepare ":
+    if verb == "PREPARE":
         from .typed_prepare import with_casts
 
         sql = with_casts(sql)

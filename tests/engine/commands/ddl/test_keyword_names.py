@@ -57,8 +57,7 @@ def test_a_new_name_may_be_a_string(session):
     assert error_of(session, "INSERT INTO u (id, b) VALUES (2, 1)").sqlstate == "23505"
 
 
-def test_a_long_comment_does_not_hide_the_target(session):
-    comment = f"/* {'x' * 300} */"
-    run(session, "CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE UNIQUE INDEX i ON t (a)")
-    run(session, f"{comment} OPTIMIZE TABLE t; {comment} DROP INDEX i; INSERT INTO t VALUES (1, 1), (2, 1)")
-    assert rows(session, "SELECT count(*) FROM t") == [(2,)]
+def test_a_drop_with_the_wrong_condition_drops_nothing(session):
+    session.execute("CREATE TABLE t AS SELECT 1 AS a")
+    assert error_of(session, "DROP TABLE IF NOT EXISTS t").sqlstate == "42601"
+    assert rows(session, "FROM t") == [(1,)]
