@@ -545,6 +545,7 @@ class Session(DeprecatedLookups):
             self._closed = True
             self.context.limits.close(self.cancel)
             for result in self._results.all():
+                result.stop_reader()
                 result.close()
             if self.context.file_copies:
                 from .commands.files.input_files import drop_copies

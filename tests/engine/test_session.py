@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, InterfaceError
+from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
-from tests.engine.executor.support import cancelling
+from tests.engine.executor.support import cancelling, until
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.sql
@@ -243,3 +244,14 @@ def test_questions_leave_the_rows_of_an_open_result(session: Session, before: st
     assert result.fetchone() == (1,)
     session.plan("SELECT a.k, count(*) FROM asked AS a JOIN asked AS b USING (k) GROUP BY a.k")
     assert len(result.fetchall()) == 49998
+
+
+@pytest.mark.internals
+def test_closing_a_session_cancels_a_fetch_in_another_thread(database):
+    session = database.session()
+    result = session.execute("SELECT md5(range::VARCHAR) FROM range(10_000_000)")
+    with ThreadPoolExecutor() as pool:
+        fetch = pool.submit(result.fetchall)
+        until(lambda: result.running.busy)
+        session.close()
+        assert isinstance(fetch.exception(), QueryCanceledError | InterfaceError)

@@ -17,6 +17,7 @@ from operator import length_hint
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ... import interruption
 from ...errors import (
     Error,
     InterfaceError,
@@ -27,6 +28,7 @@ from ...errors import (
     is_bug,
 )
 from ...parser.sequences import draws
+from ...retry import until
 from ...storage import duck
 from ...types import Column, Row
 from .exact import are_exact
@@ -39,6 +41,8 @@ if TYPE_CHECKING:
     from ...monitoring.execution import Execution
     from .answers import Copy
     from .arrow import ArrowRows
+
+_READER_STOP_S = 10.0
 
 _T = TypeVar("_T")
 
@@ -340,6 +344,14 @@ class Result:
         if self._instead is not None:
             self._instead.close()
 
+    def stop_reader(self) -> None:
+        """Cancel a fetch in another thread, and wait until it has left the connection. `close` must follow."""
+        self._closed, running = True, self.running
+        if running is not None and running.busy and running is not interruption.current():
+            running.cancel()
+            with interruption.undisturbed():
+                until(lambda: not running.busy, _READER_STOP_S)
+
     def abort(self, error: Error) -> None:
         """End the rows that are still to come with an error. Any thread may call this, until `streaming` is false."""
         if self.streaming:
@@ -389,6 +401,8 @@ class Result:
             raise
         try:
             self.check()  # After `enter`: either `abort` sees that it is busy, or this sees its error.
+            if self._closed:  # Likewise for `stop_reader`.
+                raise InterfaceError("the result was closed concurrently")
             return read()
         except QueryCanceledError as error:
             # Whoever waits for rows of a shard is told that it was cancelled, but not why.
