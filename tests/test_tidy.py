@@ -33,6 +33,8 @@ BEYOND_ONE_MODULE = {
     "tests/engine/access/test_names_of_files.py",
     "tests/engine/admin/test_surfaces.py",
     "tests/engine/backup/test_faults.py",
+    "tests/engine/commands/ddl/test_keyword_names.py",
+    "tests/engine/dispatch/test_leading_comments.py",
     "tests/engine/gateway/test_every_setting.py",
     "tests/engine/postgres/pg_catalog/test_clients.py",
     "tests/engine/postgres/pg_catalog/test_relations.py",

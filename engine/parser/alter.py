@@ -13,9 +13,10 @@ from enum import Enum, auto
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..types import quote_identifier
 from .brackets import comma_spans, find_word
 from .constraints import is_of_table
-from .lexer import Lexeme
+from .lexer import Kind, Lexeme
 from .names import name_at
 from .target import start_of_target
 from .text_cache import by_text
@@ -81,6 +82,8 @@ class Alteration:
     path: tuple[str, ...] = ()
     """The name of a constraint, or that of a column followed by those of nested fields."""
     new_name: str = ""
+    new_name_sql: str = ""
+    """The same as an identifier, which is quoted if the user has quoted it."""
     is_conditional: bool = False
     """Whether the action has IF [NOT] EXISTS."""
     cascades: bool = False
@@ -192,7 +195,10 @@ def _rename(words: Words, parsed: Alteration) -> Alteration:
     else:
         new_name = words.name()
     words.finish()
-    return replace(parsed, new_name=new_name)
+    is_bare = words.lexemes[-1].kind is Kind.WORD
+    return replace(
+        parsed, new_name=new_name, new_name_sql=new_name if is_bare else quote_identifier(new_name)
+    )
 
 
 def _alter_column(words: Words, parsed: Alteration) -> Alteration:

@@ -35,6 +35,7 @@ from ...parser.declared_types import as_duckdb
 from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.sequences import draws, on_shards
+from ...parser.statement import Statement
 from ...parser.target import find_target, name_of_target
 from ...sharding import KeyColumn
 from ...storage import duck
@@ -66,10 +67,10 @@ _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCH
 _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 
 
-def alter(context: Context, sql: str) -> Result:
+def alter(context: Context, statement: Statement) -> Result:
     """Run an ALTER. The caller holds the write lock. Raises errors.Error."""
     gateway, connections = context.gateway, context.connections
-    written = parse_alter(sql)
+    sql, written = statement.text, statement.alteration
     kind, name = written.object_kind, written.table or ("",)
     text, declared = as_duckdb(sql)
     if kind == "SEQUENCE":

@@ -16,7 +16,6 @@ from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...parser.table_lists import drop_cascades, dropped_names
-from ...parser.target import name_of_target
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .alter import alter, check_alter
@@ -60,8 +59,8 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
             return create_definition(gateway, connections, statement, parameters)
         case StatementKind.CREATE_INDEX | StatementKind.ALTER:
             change = alter if statement.kind is StatementKind.ALTER else create_index
-            table = gateway.find_table(name_of_target(sql) or ("",))
-            return despite_old_versions(gateway, table, partial(change, context, sql))
+            table = gateway.find_table(statement.target or ("",))
+            return despite_old_versions(gateway, table, partial(change, context, statement))
         case StatementKind.CREATE_SEQUENCE:
             return create_sequence(gateway, connections, statement)
         case StatementKind.COMMENT:

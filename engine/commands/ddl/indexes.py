@@ -21,11 +21,11 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
-from ...parser.classify import classify
 from ...parser.constraints import index_clause, indexed_columns
 from ...parser.edits import blanked
 from ...parser.lexer import significant
 from ...parser.names import object_name
+from ...parser.statement import Statement
 from ...parser.table_lists import drop_cascades, dropped_names
 from ...parser.target import find_target
 from ...storage import duck
@@ -37,9 +37,10 @@ from .shard_changes import change_shards
 from .unique_keys import check_index, free_name, is_global_index, key_of_index
 
 
-def create_index(context: Context, sql: str) -> Result:
+def create_index(context: Context, statement: Statement) -> Result:
     """Run a CREATE INDEX. The caller holds the write lock. Raises errors.Error."""
-    gateway, connections, found = context.gateway, context.connections, find_target(sql)
+    gateway, connections, sql = context.gateway, context.connections, statement.text
+    found = find_target(sql)
     table = gateway.find_listed(found[0]) if found is not None else None
     if found is None or table is None:
         duck.execute(connections.gateway, sql)
@@ -50,7 +51,7 @@ def create_index(context: Context, sql: str) -> Result:
         gateway.instance, gateway.catalog, index
     )
     if is_local or with_index(gateway, index):
-        if classify(sql).if_exists:
+        if statement.if_exists:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
     sql, keyed = _without_kept_key(gateway, connections, table, sql)

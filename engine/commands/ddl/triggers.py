@@ -199,7 +199,7 @@ def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> 
             )
     if alteration.renamed_column is None or trigger.table not in targets:
         return trigger
-    old, new = alteration.path[0], quote_identifier(alteration.new_name)
+    old, new = alteration.path[0], alteration.new_name_sql
     before = trigger.definition
     texts = [with_column_renamed(text, old, new) for text in (before.sql, before.shown)]
     return replace(trigger, definition=replace(before, sql=texts[0], shown=texts[1]))
