@@ -400,9 +400,7 @@ class Result:
             self._end()
             raise
         try:
-            self.check()  # After `enter`: either `abort` sees that it is busy, or this sees its error.
-            if self._closed:  # Likewise for `stop_reader`.
-                raise InterfaceError("the result was closed concurrently")
+            self._check_open()  # After `enter`: either `abort` and `stop_reader` see that it is busy, or this raises.
             return read()
         except QueryCanceledError as error:
             # Whoever waits for rows of a shard is told that it was cancelled, but not why.
