@@ -9,9 +9,11 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from pkgutil import iter_modules
 
 import pytest
 
+from duckraft.engine import admin
 from duckraft.engine.version import __version__
 from duckraft.shell import cli, exit_codes
 
@@ -197,8 +199,9 @@ def test_a_small_query_loads_only_what_it_needs() -> None:
     """Each of these takes 2 ms or more; `python -X importtime` tells who has loaded one."""
     unneeded = ["duckdb", "pyarrow", "numpy", "sqlglot", "importlib.metadata", "logging", "hashlib", "socket"]
     unneeded += ["subprocess", "concurrent.futures", "asyncio", "duckraft.proxy", "duckraft.shell.commands"]
+    always_needed = ("measurements", "system_tables")
     parts = (
-        "admin",
+        *(f"admin.{one.name}" for one in iter_modules(admin.__path__) if one.name not in always_needed),
         "backup",
         "consensus.coordination.store",
         "dbapi",

@@ -77,9 +77,9 @@ def test_wrong_statements_change_nothing(session):
 
 
 @pytest.mark.sql
-def test_a_key_is_suggested_from_recent_filters(session, monkeypatch):
+def test_a_key_is_suggested_from_recent_filters(database, session, monkeypatch):
     # Earlier statements on a shared database would compete for the sample.
-    monkeypatch.setattr(session.context.gateway.monitor, "samples", Samples())
+    monkeypatch.setattr(database.gateway.monitor, "samples", Samples())
     session.execute(TABLE)
     for condition in ("a > 5 - 1 AND t.b = 'x'", "b IN ('y', 'z') AND a + id = 1", *["id = 1"] * 5):
         rows(session, f"SELECT count(*) FROM t WHERE {condition}")

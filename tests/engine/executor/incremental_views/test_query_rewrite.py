@@ -145,7 +145,7 @@ def test_a_temporary_table_does_not_stand_in_for_the_views(session):
 def test_a_program_that_never_closes_its_connection_ends_well():
     program = f"""if True:
         import duckraft
-        from duckraft.engine.executor import jobs
+        from duckraft.engine.commands import jobs
         jobs._COMPACTION_S = jobs._IDLE_COMPACTION_S = jobs._COMPACTION_REST = 0
         connection = duckraft.connect()
         for sql in {(*TABLE, f"CREATE INCREMENTAL MATERIALIZED VIEW m AS {TOTALS}")}:
