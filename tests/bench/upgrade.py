@@ -53,7 +53,11 @@ def upgrade(revision, nodes):
         for folder in (old, data):
             folder.mkdir()
         installed.symlink_to(check_out(revision, old) / _IMPORT_ROOT)
-        running.enter_context(patch.object(sys, "path", [str(installed), *sys.path]))
+        # A node resolves the link when it starts, so it keeps its own files, as the manual's procedure ensures.
+        Path(name, "sitecustomize.py").write_text(
+            "import os, sys\nsys.path[:] = map(os.path.realpath, sys.path)\n"
+        )
+        running.enter_context(patch.object(sys, "path", [name, str(installed), *sys.path]))
         operator = running.enter_context(operated(data, nodes, crashes=False, failure_timeout="3s"))
         cluster = operator.cluster
         cluster["n1"].ask("CREATE TABLE currency (code VARCHAR PRIMARY KEY) REFERENCE")
