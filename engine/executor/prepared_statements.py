@@ -21,7 +21,7 @@ from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dialect import Dialect
 from ..parser.fingerprint import number_parameters
-from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
+from ..parser.lexer import Kind, Lexeme, first_word, leading, scan, significant
 from ..parser.locking import without_row_locks
 from ..parser.prepared import PreparedCommand, parse_prepared
 from ..parser.statement import Statement
@@ -123,7 +123,8 @@ def executed_by(context: Context, sql: str) -> Prepared | None:
         statement = Statement(
             statement.text[statement.body_start if is_route else statement.explain.body_start :]
         )
-    return context.prepared.get(statement.prepared.key) if statement.verb == "EXECUTE" else None
+    name = leading(statement.written, 2)[1:] if statement.verb == "EXECUTE" else []
+    return context.prepared.get(name[0].identifier.lower()) if name else None
 
 
 def translate_again(context: Context, sql: str) -> None:
