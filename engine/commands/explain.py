@@ -126,9 +126,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     if parts.analyze:
         with part_of_statement(parts.body_start):
             costs = _run_query(context, plan, body, parameters, planning_ms, spread)
-        learn_from_costs(
-            context, plan, costs, is_streamed=context.binding == "streamed" or spread is not None
-        )
+        learn_from_costs(context, plan, costs)
     node_of = context.gateway.node_of if spread is None else spread.node_of
     values = values_of(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)

@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from ..gateway.results.result import Result
     from ..parser.search_path import SearchPath
     from ..planner.cache import PlanCache
-    from ..planner.moving import JoinStrategy
     from ..planner.plan import Plan
     from ..planner.tier import Tier
     from ..storage.buffered import RowBuffer
@@ -154,7 +153,6 @@ class Context:
         self.begun: tuple[int, Statement] | None = None
         """The statement that runs, behind the number of the layout with which it began."""
         self._follow_transactions()
-        self.allowed_joins: frozenset[JoinStrategy] | None = None
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
         self.dialect = Dialect.DUCKDB

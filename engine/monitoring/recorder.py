@@ -102,12 +102,6 @@ def recording(execution: Execution | None = None) -> Iterator[Recorder]:
         _current.reset(token)
 
 
-def recorded() -> Mapping[str, Mapping[int, Cost]]:
-    """What was counted so far of the statement that this thread runs, as `Recorder.parts`."""
-    recorder = _current.get()
-    return {} if recorder is None else recorder.parts
-
-
 def expect(name: str, nodes: Mapping[int, str]) -> None:
     """The statement that this thread runs will work on these shards, see `Recorder.expect`."""
     recorder = _current.get()

@@ -1,8 +1,7 @@
 """The query planner: which shards to read, which fragments to run there, and how to merge them.
 
-The planner opens no connection and executes nothing; it consults DuckDB through the interface in `binder.py`. It tries
-the tiers Local, Route, Split and Gather in order. Gather always works: it runs the user's SQL with each table replaced
-by a fragment of the required shards and columns. The other tiers are optimizations and must return the same results.
+The planner opens no connection and executes nothing; it consults DuckDB through the interface in `binder.py`.
+`planner.py` lists its stages.
 
 - Parsing. sqlglot parses queries for analysis. Its generated SQL is used only for pushed-down or rewritten parts, and
   only if DuckDB parses it to the same tree as the original (`same_meaning()`), because sqlglot changes the meaning of
@@ -23,13 +22,11 @@ by a fragment of the required shards and columns. The other tiers are optimizati
 - Pruning (`pruning.py`) also uses DuckDB's minimum and maximum of columns other than the shard key. They are reread
   after each change to a shard, in 0.3 ms. Selecting one hour by timestamp from 64 shards then takes 7% of the time. If
   a pruned shard changes as the query starts, the query is restarted.
-- Data movement. Where fragments are streamed, `placing.py` chooses broadcast or shuffle, whichever is estimated to move
-  fewer bytes (`moving.py`). TPC-H at scale factor 0.1 moves 103 MB, compared with 422 MB for gathering.
-- Cardinality feedback (`estimates.py`). If a result, stream or profile shows a row count that differs from the estimate
+- Cardinality feedback (`estimates.py`). If a result or profile shows a row count that differs from the estimate
   by a factor of four (`executor/queries/cardinality_feedback.py`), the factor is stored by SQL and by shape, and the
   query is planned again.
 - Caching (`cache.py`). Single-shard routes are cached by statement shape, and complete plans by SQL.
 
-Start with `planner.py`, or `distributed/planner.py` for distributed tables.
+Start with `planner.py`.
 It may import `catalog` and the layers below.
 """

@@ -256,3 +256,13 @@ def resolve(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef
     name = column.name.lower()
     owners = [ref for ref in refs if name in ref.column_names]
     return owners[0] if len(owners) == 1 else None
+
+
+INTEGERS = frozenset(
+    f"{sign}{kind}" for sign in ("", "U") for kind in ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT")
+)
+
+
+def type_of(ref: TableRef, column: str) -> str:
+    """The DuckDB type of a column of a reference; empty if it has none of this name."""
+    return next((known.type for known in ref.table.columns if known.name.lower() == column.lower()), "")

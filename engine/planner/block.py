@@ -1,8 +1,8 @@
 """Which SELECT can run on each shard by itself, and its text with slots for the tables.
 
 A *block* is a SELECT whose FROM joins tables only, such that the join of the whole tables is the union of the joins of
-each shard's part: its sharded tables are aligned (`colocation.py`), or moved so that they are (`placing.py`); tables of
-which every shard has all rows are never on the side of an outer join that would repeat their rows once per shard.
+each shard's part: its sharded tables are aligned (`colocation.py`), and reference tables
+are never on the side of an outer join that would repeat their rows once per shard.
 """
 
 from __future__ import annotations
@@ -17,10 +17,8 @@ from .analysis import REF, Analysis, TableRef
 from .binder import Binder
 from .colocation import aligned
 from .conditions import null_supplying
-from .moving import Leavings, Moving
 from .parsing import DIALECT
-from .placing import Anchored, Placing, place
-from .plan import MoveSlot, Piece, TableRoute, TableSlot
+from .plan import Piece, TableRoute, TableSlot
 from .query import Query
 
 _SLOT = re.compile(r'"?__duckraft_slot_(\d+)"?')
@@ -40,9 +38,7 @@ _PLAIN_TABLE = frozenset({"this", "db", "alias"})
 class Block:
     """A SELECT that can run on each shard by itself.
 
-    refs: every reference in it, subqueries included. anchors: sharded tables that stay where they are and whose rows
-    must be there for a result. placing: what moves before the block can run, if anything does.
-    gathered_bytes: estimated, what would move if its tables came to the gateway; 0 where nothing costs to move.
+    refs: every reference in it, subqueries included. anchors: sharded tables whose rows must be there for a result.
     """
 
     analysis: Analysis
@@ -50,8 +46,6 @@ class Block:
     refs: tuple[TableRef, ...]
     shards: tuple[int, ...]
     anchors: tuple[TableRef, ...]
-    placing: Placing | None = None
-    gathered_bytes: int = 0
 
     @property
     def own_refs(self) -> list[TableRef]:
@@ -59,8 +53,8 @@ class Block:
         return [ref for ref in self.refs if ref.scope is self.select]
 
 
-def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | None = None) -> Block | str:
-    """The block that a SELECT of a query is, or the reason why it is none. moving: None where no row may move."""
+def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
+    """The block that a SELECT of a query is, or the reason why it is none."""
     analysis, routes = query.analysis, query.routes
     if not isinstance(select, exp.Select):
         return "a set operation is merged at the gateway"
@@ -86,34 +80,17 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
     sharded = [ref for ref in refs if not ref.table.is_reference]
     if not any(not ref.table.is_reference for ref in own):
         return "it reads reference tables only"
-    whole = aligned(sharded, query.conditions)
-    if not whole and moving is None:
+    if not aligned(sharded, query.conditions):
         return "its tables are not joined on their shard keys"
-    trouble = function_trouble(select, binder)
-    if whole:
-        trouble = _join_trouble(select, own, frozenset()) or trouble
-    if trouble:
+    if trouble := _join_trouble(select, own) or function_trouble(select, binder):
         return trouble
-    leavings = Leavings(query, moving) if moving is not None else None
-    gathered = leavings.gathered_bytes(sharded) if leavings is not None else 0
-    if leavings is None or whole:
-        anchors, shards = _shards(select, own, routes)
-        return Block(analysis, select, refs, shards, anchors, None, gathered)
-
-    def anchored(stay: Sequence[TableRef]) -> Anchored | None:
-        staying = [ref for ref in own if ref in stay]
-        return _shards(select, staying, routes) if staying else None
-
-    placing = place(leavings, sharded, anchored, lambda everywhere: _join_trouble(select, own, everywhere))
-    if isinstance(placing, str):
-        return placing
-    anchors, shards = placing.anchored
-    return Block(analysis, select, refs, shards, anchors, placing, gathered)
+    anchors, shards = _shards(select, own, routes)
+    return Block(analysis, select, refs, shards, anchors)
 
 
-def _join_trouble(select: exp.Select, own: list[TableRef], everywhere: frozenset[TableRef]) -> str | None:
-    """Why the join of the parts would not be the part of the join, if so. everywhere: broadcast tables."""
-    spread = {id(ref.node): not ref.table.is_reference and ref not in everywhere for ref in own}
+def _join_trouble(select: exp.Select, own: list[TableRef]) -> str | None:
+    """Why the join of the parts would not be the part of the join, if so."""
+    spread = {id(ref.node): not ref.table.is_reference for ref in own}
     left_sharded = spread[id(select.args["from_"].this)]
     for join in select.args.get("joins") or []:
         right_sharded = spread[id(join.this)]
@@ -160,11 +137,10 @@ def function_name(node: exp.Expr) -> str | None:
     return found.group(1).lower() if found else None
 
 
-def _shards(select: exp.Select, own: Sequence[TableRef], routes: dict[TableRef, TableRoute]) -> Anchored:
-    """The shards that can give a row: those that every table in `own` which must be there has rows on.
-
-    own: the references that stay where they are.
-    """
+def _shards(
+    select: exp.Select, own: Sequence[TableRef], routes: dict[TableRef, TableRoute]
+) -> tuple[tuple[TableRef, ...], tuple[int, ...]]:
+    """Return the sharded tables whose rows a result needs, and the shards on which all of them have rows."""
     sharded = [ref for ref in own if not ref.table.is_reference]
     # A row that an ANTI JOIN does not find is as good as one: its table requires nothing.
     anti = {id(join.this) for join in select.args.get("joins") or [] if join.kind.upper() == "ANTI"}
@@ -178,7 +154,6 @@ def _shards(select: exp.Select, own: Sequence[TableRef], routes: dict[TableRef, 
 def render(expression: exp.Expr, block: Block) -> tuple[Piece, ...]:
     """SQL text of an expression of a block, each table in it a slot that keeps the name it has in the statement."""
     refs = block.analysis.refs
-    moves = block.placing.moves if block.placing is not None else {}
 
     def slotted(node: exp.Expr) -> exp.Expr:
         number = node.meta.get(REF) if isinstance(node, exp.Table) else None
@@ -191,8 +166,6 @@ def render(expression: exp.Expr, block: Block) -> tuple[Piece, ...]:
     pieces: list[Piece] = []
     position = 0
     for found in _SLOT.finditer(text):
-        ref = refs[int(found.group(1))]
-        slot = MoveSlot(moves[ref]) if ref in moves else TableSlot(ref.table)
-        pieces += [text[position : found.start()], slot]
+        pieces += [text[position : found.start()], TableSlot(refs[int(found.group(1))].table)]
         position = found.end()
     return *pieces, text[position:]

@@ -138,11 +138,7 @@ class PlanCache:
 
     def forget(self, question: str) -> None:
         """Drop the plans that were chosen by an estimate which has proved wrong."""
-        self._plans.discard_if(
-            lambda plan: any(
-                one.question == question for whole in plan.estimates() for one in (whole, *whole.parts)
-            )
-        )
+        self._plans.discard_if(lambda plan: plan.estimate is not None and plan.estimate.question == question)
 
     def clear(self) -> None:
         """Forget everything."""

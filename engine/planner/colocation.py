@@ -15,28 +15,12 @@ from .conditions import Conditions, Link
 
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
     """Whether all these references (of sharded tables) are aligned, directly or through one another."""
-    return len(components(refs, conditions)) <= 1
-
-
-def components(refs: Sequence[TableRef], conditions: Conditions) -> list[list[TableRef]]:
-    """The references in groups that are aligned, in the order of their first member."""
-    group = {ref: [ref] for ref in refs}
-    for one in refs:
-        for other in refs:
-            if group[one] is not group[other] and _key_equated(one, other, conditions.links):
-                merged = group[one] + group[other]
-                for member in merged:
-                    group[member] = merged
-    found: list[list[TableRef]] = []
-    for ref in refs:
-        if not any(group[ref] is known for known in found):
-            found.append(group[ref])
-    return found
-
-
-def keys_meet(link: Link) -> bool:
-    """Whether the rows that this one link pairs are on the same shard."""
-    return _key_equated(link.source, link.target, [link])
+    reached = list(refs[:1])
+    for one in reached:  # It grows.
+        reached += [
+            other for other in refs if other not in reached and _key_equated(one, other, conditions.links)
+        ]
+    return len(reached) == len(refs)
 
 
 def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:

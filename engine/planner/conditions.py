@@ -16,7 +16,7 @@ from sqlglot import exp
 from ..catalog.model import Table
 from ..lazy import dataclass
 from ..types import INTEGER_TYPES
-from .analysis import Analysis, TableRef, conjuncts, resolve, source_count
+from .analysis import Analysis, TableRef, conjuncts, resolve
 from .comparison import Comparison, Operator, comparison_of
 from .parsing import DIALECT
 
@@ -145,39 +145,6 @@ def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -
     while outer is not None and not isinstance(outer, exp.Select):
         outer = outer.parent
     return None if outer is None else _resolve_outwards(analysis, outer, column)
-
-
-def correlations(analysis: Analysis) -> list[Link]:
-    """The links that `collect` leaves out: of subqueries in a WHERE to columns around them that name no table."""
-    found: list[Link] = []
-    for ref in analysis.refs:
-        scope, where = ref.scope, ref.scope.args.get("where")
-        around = scope.find_ancestor(exp.Where, exp.Select)
-        if (
-            where is None
-            or not isinstance(around, exp.Where)
-            or around.parent is None
-            or is_ranked(ref, scope)
-        ):
-            continue
-        for condition in conjuncts(where.this):
-            sides = [
-                one for side in condition.iter_expressions() if isinstance(one := side.unnest(), exp.Column)
-            ]
-            is_link = isinstance(condition, exp.EQ) and len(sides) == 2
-            for mine, theirs in (sides, sides[::-1]) if is_link else ():
-                is_outward = resolve(analysis, scope, mine) is ref and _is_unknown(analysis, scope, theirs)
-                if is_outward and (source := resolve(analysis, around.parent, theirs)) is not None:
-                    found.append(Link(source, theirs.name, ref, mine.name, condition.sql(dialect=DIALECT)))
-    return found
-
-
-def _is_unknown(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> bool:
-    """Whether it is a name alone that can mean nothing of this SELECT: no column, table or result."""
-    refs, name = analysis.refs_of(scope), column.name.lower()
-    own = {"rowid", *(ref.name.lower() for ref in refs), *(one.alias.lower() for one in scope.expressions)}
-    is_certain = not column.table and source_count(scope) == len(refs)
-    return is_certain and name not in own and not any(has_column(ref, name) for ref in refs)
 
 
 def _joined(scope: exp.Expr) -> list[exp.Expr | None]:

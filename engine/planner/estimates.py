@@ -1,6 +1,6 @@
 """Estimates of rows that learn from what was counted while plans ran.
 
-A guess is DuckDB's, or one by rule of thumb. What is learned is the factor by which it was off, so that it still holds
+A guess is DuckDB's. What is learned is the factor by which it was off, so that it still holds
 when tables have grown: for the very text that was asked about, and for all that differ from it in literals only.
 Promises: bounded. A guess that was about right stays as it is, and so does its plan. Estimates choose among plans that
 are all right.
@@ -29,8 +29,6 @@ class Counted(Enum):
     """They are those of the result."""
     PROFILE = auto()
     """They are the groups of a query that gives only some of them."""
-    STREAM = auto()
-    """They are those of a fragment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +36,6 @@ class Estimate:
     """A number of rows that a plan was chosen by.
 
     question: a text that tells which rows. what: the same for people. rows: the guess, corrected by what was learned.
-    scale: what a factor is of. parts: the estimates that the guess was made of.
     """
 
     question: str
@@ -46,15 +43,11 @@ class Estimate:
     counted: Counted
     guess: float
     rows: float
-    scale: float
-    parts: tuple[Estimate, ...] = ()
 
     def lessons(self) -> list[str]:
-        """What was learned of it and its parts: lines for EXPLAIN."""
+        """What was learned of it: lines for EXPLAIN."""
         own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
-        return [line for part in self.parts for line in part.lessons()] + [own] * _are_far(
-            self.rows, self.guess
-        )
+        return [own] if _are_far(self.rows, self.guess) else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,17 +69,13 @@ class Estimates:
     def __len__(self) -> int:
         return len(self._lessons)
 
-    def of(
-        self, question: str, what: str, counted: Counted, guess: float, parts: tuple[Estimate, ...] = ()
-    ) -> Estimate:
-        """The estimate for a guess. parts: as an `Estimate` has them."""
-        # A guess changes when its parts learn, and must not be corrected twice.
-        scale = max(parts[0].guess if parts else guess, 1)
+    def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
+        """The estimate for a guess."""
         lesson = None
         if self._lessons:
             lesson = self._lessons.get(hash(question)) or self._lessons.get(_shape(question))
-        rows = guess if lesson is None or lesson.factor is None else scale * lesson.factor
-        return Estimate(question, what, counted, guess, rows, scale, parts)
+        rows = guess if lesson is None or lesson.factor is None else max(guess, 1) * lesson.factor
+        return Estimate(question, what, counted, guess, rows)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
         """So many rows were there. Returns whether the plan that was made with the estimate should be made anew.
@@ -95,7 +84,7 @@ class Estimates:
         """
         if not _are_far(estimate.rows, rows):
             return False
-        factor = rows / estimate.scale if _are_far(estimate.guess, rows) else None
+        factor = rows / max(estimate.guess, 1) if _are_far(estimate.guess, rows) else None
         text = hash(estimate.question)
         with self._lock:
             misses = self._lessons.get(text, _Lesson(None)).misses + 1

@@ -146,7 +146,7 @@ def _actual_bytes(costs: Costs) -> int:
 
 def _learned(plan: Plan) -> list[str]:
     """The estimates that earlier runs have corrected."""
-    return list(dict.fromkeys(line for one in plan.estimates() for line in one.lessons()))
+    return [] if plan.estimate is None else plan.estimate.lessons()
 
 
 def _total_lines(costs: Costs | None) -> list[str]:

@@ -21,9 +21,9 @@ from .analysis import Analysis, TableRef, analyse, receivers
 from .binder import Binder
 from .conditions import collect
 from .filters import own_filters
-from .gather import asks_for_rows, mentioned_names, needed_columns
+from .gather import asks_for_rows, mentioned_names, table_fragment
 from .parsing import DIALECT
-from .plan import Fragment, Plan, TableRoute, TableSlot
+from .plan import Fragment, Plan, TableRoute
 from .portability import portable_in
 from .route import routers
 from .tier import Tier
@@ -40,10 +40,13 @@ class Source:
     scans: Sequence[tuple[str, str]]
 
 
-def plan_fallback(
-    sources: Sequence[Source], parameters: Parameters, catalog: Catalog, binder: Binder, reason: str
-) -> Plan:
-    """The plan of the first source, which uses the others."""
+Sources = tuple[Sequence[Source], Catalog]
+"""These are the texts that a query uses, its own first, and the catalog of the tables that they scan."""
+
+
+def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason: str) -> Plan:
+    """Return the plan that runs a query over copies of its tables."""
+    sources, catalog = used
     analyses = [_analysed(source, catalog) for source in sources]
     everywhere = _names_behind_stars(analyses)
     needs_all_rows = any(_NEEDS_STATISTICS.search(source.text) for source in sources)
@@ -54,10 +57,7 @@ def plan_fallback(
         names = everywhere or _union(mentioned_names(one) if one else None for one in readers)
         scans = [(one, ref) for one in readers if one for ref in one.refs if ref.table is table]
         route, where = _rows(table, [] if needs_all_rows or None in readers else scans, parameters, binder)
-        pieces = (f"SELECT {needed_columns(table, names)} FROM ", TableSlot(table), where)
-        copies.append(
-            Fragment(f"copy_{len(copies) + 1}", pieces, route.shards or (0,), (route,), route.reason)
-        )
+        copies.append(table_fragment(f"copy_{len(copies) + 1}", route, names, where))
     routes, merge = tuple(copy.routes[0] for copy in copies), (sources[0].text,)
     return Plan(
         Tier.GATHER, reason, routes, catalog.version, merge=merge, reads_more=True, copies=tuple(copies)

@@ -29,11 +29,8 @@ Portable = Callable[[exp.Expr], exp.Expr | None]
 """Gives a condition in a form that has the same value on a shard; None if it has no such form."""
 
 
-def own_filters(analysis: Analysis, ref: TableRef, portable: Portable | None = None) -> list[exp.Expr]:
-    """The conditions of the statement that concern the rows of `ref` alone.
-
-    portable: None to take plain comparisons only, as sqlglot writes them.
-    """
+def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[exp.Expr]:
+    """The conditions of the statement that concern the rows of `ref` alone."""
     scope = ref.scope
     if not isinstance(scope, exp.Select) or is_ranked(ref, scope):
         return []
@@ -54,9 +51,9 @@ def own_filters(analysis: Analysis, ref: TableRef, portable: Portable | None = N
             found += conjuncts(join.args.get("on"))
     filters = []
     for condition in found:
-        if (part := _implied(analysis, ref, condition, portable or (lambda same: same))) is not None:
+        if (part := _implied(analysis, ref, condition, portable)) is not None:
             filters.append(part)
-        elif portable and _is_about(analysis, ref, condition, _COMPUTED) and (part := portable(condition)):
+        elif _is_about(analysis, ref, condition, _COMPUTED) and (part := portable(condition)):
             tried = exp.Try(this=exp.Coalesce(this=part.copy(), expressions=[exp.false()]))
             filters.append(exp.Coalesce(this=tried, expressions=[exp.true()]))
     return filters
@@ -112,27 +109,3 @@ def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bo
         or any(shared.name.lower() == name for shared in join.args.get("using") or ())
         for join in joins
     )
-
-
-def selectivity(condition: exp.Expr) -> float:
-    """About which share of the rows a condition leaves, where nothing is known of the values."""
-    condition = condition.unnest()
-    if isinstance(condition, exp.And):
-        return selectivity(condition.left) * selectivity(condition.right)
-    if isinstance(condition, exp.Or):
-        return min(1.0, selectivity(condition.left) + selectivity(condition.right))
-    if isinstance(condition, exp.Not):
-        return 1.0 - selectivity(condition.this)
-    if isinstance(condition, exp.EQ):
-        return _EQUAL
-    if isinstance(condition, exp.In):
-        return min(1.0, _EQUAL * len(condition.expressions))
-    if isinstance(condition, exp.Is):
-        return _EQUAL
-    if isinstance(condition, exp.NEQ):
-        return 1.0 - _EQUAL
-    return _BETWEEN
-
-
-_EQUAL = 0.05
-_BETWEEN = 0.3

@@ -17,11 +17,15 @@ from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
 from ..types import quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers
+from .filters import Portable, own_filters
+from .parsing import DIALECT
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
 from .tier import Tier
 
 
-def table_fragment(name: str, route: TableRoute, mentioned: frozenset[str] | None) -> Fragment:
+def table_fragment(
+    name: str, route: TableRoute, mentioned: frozenset[str] | None, where: str = ""
+) -> Fragment:
     """The fragment that reads a table: the shards that `route` says, the columns that the statement mentions.
 
     Measured on TPC-H, naming the columns saves DuckDB half of what planning a union of four shards costs.
@@ -29,7 +33,9 @@ def table_fragment(name: str, route: TableRoute, mentioned: frozenset[str] | Non
     # An empty set of shards still needs the table's columns: one shard is read, and the conditions let nothing through.
     shards = route.shards or (0,)
     columns = needed_columns(route.table, mentioned)
-    return Fragment(name, (f"SELECT {columns} FROM ", TableSlot(route.table)), shards, (route,), route.reason)
+    return Fragment(
+        name, (f"SELECT {columns} FROM ", TableSlot(route.table), where), shards, (route,), route.reason
+    )
 
 
 def needed_columns(table: Table, mentioned: frozenset[str] | None) -> str:
@@ -121,12 +127,11 @@ def gather(
     version: int,
     reason: str,
     pushed: Sequence[Replacement] = (),
-    leaving: Callable[[TableRef, str], Fragment] | None = None,
+    portable: Portable | None = None,
 ) -> Plan:
     """The plan that runs the text over fragments.
 
-    pushed: subqueries that go under the shards as a whole. leaving: makes the fragment of a reference, of a given name,
-    where fewer rows than all should leave the shards.
+    pushed: subqueries that go under the shards as a whole. portable: given if the shards are to filter their rows.
     """
     replacements = list(pushed)
     mentioned = mentioned_names(analysis)
@@ -142,7 +147,8 @@ def gather(
         if opening:  # It means all columns and rows.
             fragment = table_fragment(name, routes[ref], None)
         else:
-            fragment = leaving(ref, name) if leaving else table_fragment(name, routes[ref], mentioned)
+            where = _where(analysis, ref, portable) if portable else ""
+            fragment = table_fragment(name, routes[ref], mentioned, where)
         alias = None if ref.has_alias else ref.node.name
         pieces = _shielded(fragment, alias) if shields else (FragmentSlot(fragment, alias),)
         replacements.append(Replacement(start, ref.end, (opening, *pieces)))
@@ -154,6 +160,12 @@ def gather(
     merge.append(analysis.text[position:])
     tier = Tier.SPLIT if pushed else Tier.GATHER
     return Plan(tier, reason, tuple(routes[ref] for ref in refs), version, merge=tuple(merge))
+
+
+def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
+    """Return the alias of a table and a WHERE clause with the conditions that concern it alone."""
+    filters = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in own_filters(analysis, ref, portable))
+    return f" AS {quote_identifier(ref.name)} WHERE {filters}" if filters else ""
 
 
 def _opening(text: str, ref: TableRef) -> tuple[int, str]:

@@ -12,12 +12,11 @@ from ..parser.lexer import Kind, matching_parenthesis, significant
 from .analysis import Analysis, TableRef, is_sorted_behind
 from .binder import Binder
 from .gather import Replacement
-from .moving import Moving
 from .query import Query
 from .split import PushedBlock, push_block
 
 
-def push_subqueries(query: Query, binder: Binder, moving: Moving | None = None) -> list[Replacement]:
+def push_subqueries(query: Query, binder: Binder) -> list[Replacement]:
     """The subqueries that can be pushed, outermost first, with the merge SQL that takes their place."""
     analysis = query.analysis
     found: list[Replacement] = []
@@ -30,7 +29,7 @@ def push_subqueries(query: Query, binder: Binder, moving: Moving | None = None) 
             continue
         text = analysis.text[span[0] : span[1]]
         name = f"fragment_{len(found) + 1}"
-        pushed = push_block(query, select, text, name, binder, moving)
+        pushed = push_block(query, select, text, name, binder)
         if isinstance(pushed, PushedBlock):
             found.append(Replacement(span[0], span[1], pushed.pieces()))
     return found

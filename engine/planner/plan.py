@@ -73,7 +73,7 @@ class Move:
     name: as EXPLAIN calls the moved relation. source: the fragment whose rows move. destinations: shards of the
     fragment that reads them. number_sql: for REPARTITION, an INTEGER expression over columns of the source, which is
     the destination of a row. rows, bytes: estimated, of the rows that leave the source, each counted as often as it is
-    sent.
+    sent. is_repeatable: every evaluation of the source gives the same rows.
     """
 
     name: str
@@ -84,11 +84,7 @@ class Move:
     reason: str
     rows: int
     bytes: int
-
-    @property
-    def all_bytes(self) -> int:
-        """With those of the moves that must be done first."""
-        return self.bytes + sum(first.all_bytes for first in self.source.moves())
+    is_repeatable: bool = False
 
     def describe(self) -> str:
         """What moves, from where to where, how much, and why: one line for EXPLAIN."""
@@ -133,10 +129,10 @@ class Fragment:
     """A relation that each of its shards can answer alone, once the moves in it are done.
 
     name: as the merge SQL and EXPLAIN call it. pieces: SQL text with slots for tables and for moved relations. shards:
-    shard numbers of the tables in it (they are co-located), ascending; (0,) if it reads reference tables only. A
-    fragment that reads moved relations only runs on shards of the first sharded table among its routes. states: of its
+    shard numbers of the tables in it (they are co-located), ascending; (0,) if it reads reference tables only.
+    states: of its
     columns, those that are states of aggregates and could travel as plain values: the column, and a template that makes
-    the state of the value again. estimate: of its rows, if the plan was chosen by it.
+    the state of the value again.
 
     The fragments of a bound plan have a row_type, which is a query with their columns, and their shards are those of
     the database. rows, bytes: estimated, of all shards together, for EXPLAIN.
@@ -148,7 +144,6 @@ class Fragment:
     routes: tuple[TableRoute, ...]
     reason: str
     states: tuple[tuple[str, str], ...] = ()
-    estimate: Estimate | None = None
     row_type: str = ""
     rows: int | None = None
     bytes: int | None = None
@@ -183,8 +178,7 @@ class Fragment:
         """The number of the database's shard that runs the fragment's shard of this number; −1: reference."""
         if self.row_type:
             return shard
-        read = [piece.table for piece in self.pieces if isinstance(piece, TableSlot)]
-        for table in (*read, *(route.table for route in self.routes)):
+        for table in (piece.table for piece in self.pieces if isinstance(piece, TableSlot)):
             if not table.is_reference:
                 return table.placements[shard]
         return REFERENCE_SHARD
@@ -275,10 +269,9 @@ class Plan:
         """The fragments of the merge, and behind them those whose rows are moved."""
         return [*self.fragments(), *(move.source for move in self.moves())]
 
-    def estimates(self) -> list[Estimate]:
-        """All that it was chosen by, and that running it may correct."""
-        found = (self.estimate, *(fragment.estimate for fragment in self.all_fragments()))
-        return list(dict.fromkeys(one for one in found if one is not None))
+    def places(self) -> set[int]:
+        """Return the shards of the database, or the groups, that run any of its fragments."""
+        return {fragment.place(shard) for fragment in self.all_fragments() for shard in fragment.shards}
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
         """The merge SQL with every fragment as `bind` gives it."""

@@ -1,15 +1,22 @@
-"""The planner: which of the tiers runs a query, and how.
+"""`plan_query()` plans every query, on local shards and on replication groups, in the first stage that can.
 
-The order is that of preference: *local* (no shard is touched), *route* (one shard has everything: it gets the user's
-own text), *split* (work is pushed under the shards), *gather* (the text over unions of shards). The first three are
-optimisations of the last and must not be told apart from it by their answers.
+1. *Route* sends the user's text to one shard, if that has all the rows.
+2. *Split* pushes a SELECT whose joins are co-located down to the shards, working from its syntax. It is a short way for
+   local shards: their bound plan has a branch for each shard and costs two to four times as much, for each value of the
+   parameters anew (`python -m tests.bench planners`).
+3. *Exchange* distributes DuckDB's bound plan, with shuffles and broadcasts. It is the only stage that moves rows
+   between shards. Attached shards skip it, since one DuckDB joins them without copying anything.
+4. *Gather* runs the user's text over the rows of all shards, which always works.
+
+All stages give the same results.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
@@ -20,9 +27,9 @@ from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse
 from .binder import Binder
 from .conditions import Conditions, collect
-from .gather import Replacement, gather, over_views
+from .fallback import Sources, plan_fallback
+from .gather import gather, over_views
 from .mergeable import are_hidden
-from .moving import Leavings, Moving
 from .nested import push_subqueries
 from .plan import Plan, TableRoute
 from .portability import portable_in
@@ -35,7 +42,28 @@ from .statistics import Statistics
 from .tier import Tier
 from .unique_keys import named_key
 
+if TYPE_CHECKING:
+    from .distributed.environment import Exchanges
+
 _SYSTEM = re.compile(r"\bduckraft\s*\.", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Shards:
+    """This describes the shards that a query is planned for, and how their rows reach the gateway."""
+
+    catalog: Catalog
+    binder: Binder
+    allow: frozenset[Tier] = frozenset(Tier)
+    """GATHER is allowed in any case."""
+    statistics: Statistics | None = None
+    """Without them, only shard keys prune shards."""
+    copies_rows: bool = False
+    """Rows are copied to the gateway, so as few as possible should leave a shard."""
+    exchanges: Exchanges | None = None
+    """Without them, no row moves between shards."""
+    remote_sources: Callable[[], Sources] | None = None
+    """This is set if the shards are replication groups, whose rows the gateway's views do not have."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,182 +97,178 @@ class Planned:
     routers: tuple[RefRouter, ...] = ()
 
 
-def plan_query(
-    text: str,
-    parameters: Parameters,
-    catalog: Catalog,
-    binder: Binder,
-    allow: frozenset[Tier],
-    moving: Moving | None = None,
-    statistics: Statistics | None = None,
-) -> Planned:
-    """Plan a query.
-
-    allow: the tiers that may be used; GATHER always is. moving: what is known when rows cost something to move; None
-    where every shard is attached. statistics: of the shards, to leave some out; None to leave none out by them.
-    """
-    text = number_parameters(text)
-    version = catalog.version
-    if not catalog.tables and not _SYSTEM.search(text):
-        return Planned(Plan(Tier.LOCAL, "there are no tables", (), version), text, None)
-    analysis = analyse(text, catalog)
-    if analysis is None:
-        return Planned(
-            over_views(text, version, "the query is not analyzed: DuckDB runs it unchanged"), text, None
-        )
-    if not analysis.refs:
-        if analysis.others:
-            reason = f"reads {', '.join(dict.fromkeys(analysis.others))}"
-            return Planned(over_views(text, version, reason), text, None)
-        return Planned(Plan(Tier.LOCAL, "no table is read", (), version), text, None)
+def plan_query(text: str, parameters: Parameters, shards: Shards) -> Planned:
+    """Return the plan of a query."""
+    planner = _Planner(text, parameters, shards)
     try:
+        plan = planner.route() or planner.split() or planner.exchange() or planner.gather()
+    except RecursionError:
+        planner = _Planner(
+            text, parameters, shards, "the query is too deeply nested: DuckDB runs it unchanged"
+        )
+        plan = planner.exchange() or planner.gather()
+    return planner.finish(plan)
+
+
+class _Planner:
+    """Each stage returns a plan, or leaves its findings and the reason for its failure to the next one."""
+
+    def __init__(
+        self,
+        text: str,
+        parameters: Parameters,
+        shards: Shards,
+        reason: str = "the query is not analyzed: DuckDB runs it unchanged",
+    ) -> None:
+        self._written, self._text = text, number_parameters(text)
+        self._parameters = parameters
+        self._shards = shards
+        self._version = shards.catalog.version
+        self._is_remote = shards.remote_sources is not None
+        self._reason = reason
+        self._query: Query | None = None
+        self._routers: list[dict[TableRef, RefRouter]] = []
+        """These are the routers of the query as it is written, and then those of its rewritten form."""
+        self._shape: RoutedShape | None = None
+        self._may_push = False
+
+    def route(self) -> Plan | None:
+        """Analyze the query, and return its plan if it reads at most one shard."""
+        shards = self._shards
+        if self._is_remote and Tier.ROUTE not in shards.allow:
+            return None
+        if not self._is_remote and not shards.catalog.tables and not _SYSTEM.search(self._text):
+            return Plan(Tier.LOCAL, "there are no tables", (), self._version)
+        if (analysis := analyse(self._text, shards.catalog)) is None:
+            return None
+        if not analysis.refs:
+            if not analysis.others and not self._is_remote:
+                return Plan(Tier.LOCAL, "no table is read", (), self._version)
+            self._reason = f"reads {', '.join(dict.fromkeys(analysis.others))}"
+            return None
+        query = self._query = self._with_routes(analysis)
+        may_route = Tier.ROUTE in shards.allow and _may_route(analysis)
+        if may_route and (plan := _routed(_rows_read(query), self._version)) is not None:
+            self._shape = RoutedShape(tuple(self._routers[0].values()), self._version)
+            return plan
+        query = self._query = _pruned(query, self._parameters, shards.statistics)
+        if not may_route or self._is_remote:
+            return None
+        # A route that statistics have found is not cached, since the next change may invalidate it.
+        self._shape = _by_unique_key(self._routers[0], query.conditions, self._version)
+        return _routed(query.routes, self._version)
+
+    def split(self) -> Plan | None:
+        """Push the whole query down to local shards, as it is written or as the rules rewrite it."""
+        query, shards = self._query, self._shards
+        if query is None or self._is_remote:
+            return None
+        if are_hidden(shards.binder.functions()):
+            self._reason = "a macro has the name of an aggregate function"
+            return None
+        if Tier.SPLIT not in shards.allow:
+            self._reason = "the split tier is not allowed"
+            return None
+        outcome, because = split(query, self._version, shards.binder), ""
+        if isinstance(outcome, str) and (
+            rewritten := rewrite(
+                query.analysis,
+                shards.catalog,
+                shards.binder,
+                moves=query.copies_rows,
+                statistics=shards.statistics,
+            )
+        ):
+            # A rule may have applied a condition to one more table, which then needs fewer shards.
+            self._query = _pruned(self._with_routes(rewritten.analysis), self._parameters, shards.statistics)
+            outcome, because = split(self._query, self._version, shards.binder), f"{rewritten.reason}; "
+        if isinstance(outcome, Plan):
+            return replace(outcome, reason=because + outcome.reason)
+        self._reason, self._may_push = because + outcome, True
+        return None
+
+    def exchange(self) -> Plan | None:
+        """Distribute DuckDB's bound plan of the query."""
+        exchanges = self._shards.exchanges
+        if exchanges is None or not (self._is_remote or self._joins_streams()):
+            return None
+        from .distributed.operators import UnsupportedError  # Late: attached shards never need it.
+        from .distributed.planner import plan_bound
+
+        try:
+            plan = plan_bound(self._written, self._parameters, exchanges, self._version)
+        except UnsupportedError as error:
+            self._reason = str(error)
+            return None
+        return plan if exchanges.accepts(plan) else None
+
+    def gather(self) -> Plan:
+        """Bring the rows of all tables to the gateway, except for subqueries that can be pushed down."""
+        query, binder = self._query, self._shards.binder
+        if self._shards.remote_sources is not None:
+            return plan_fallback(self._shards.remote_sources(), self._parameters, binder, self._reason)
+        if query is None:
+            return over_views(self._text, self._version, self._reason)
+        analysis = query.analysis
+        pushed = push_subqueries(query, binder) if self._may_push else ()
+        portable = portable_in(analysis, binder) if query.copies_rows else None
+        plan = gather(analysis, query.routes, self._version, self._reason, pushed, portable)
+        if _shows_its_text(analysis) and (columns := binder.describe(analysis.text)) is not None:
+            return replace(plan, names=tuple(column.name for column in columns))
+        return plan
+
+    def finish(self, plan: Plan) -> Planned:
+        """Add what the executor and the plan cache need to know about the tables of a plan."""
+        if self._query is not None and not self._is_remote:
+            analysis = self._query.analysis
+            scans = () if isinstance(analysis.root, exp.Describe) else self._routers[0].values()
+            plan = replace(plan, reads_more=bool(analysis.others), filters=tuple(one.filter for one in scans))
+        used = tuple(router for by_ref in self._routers for router in by_ref.values())
+        return Planned(plan, self._text, self._shape, used)
+
+    def _with_routes(self, analysis: Analysis) -> Query:
+        binder = self._shards.binder
         conditions = collect(analysis, binder.is_collated)
-        by_ref = routers(analysis, conditions)
-        planned = _plan_tables(
-            analysis, conditions, by_ref, parameters, catalog, binder, allow, moving, statistics
+        self._routers.append(routers(analysis, conditions))
+        routes = {ref: router.route(self._parameters) for ref, router in self._routers[-1].items()}
+        # Arrow has no collations, so collated rows are read where they are attached.
+        copies_rows = self._shards.copies_rows and not (
+            "COLLATE" in analysis.text.upper() or any(binder.is_collated(ref.table) for ref in analysis.refs)
         )
-    except RecursionError:
-        return Planned(
-            over_views(text, version, "the query is too deeply nested: DuckDB runs it unchanged"), text, None
-        )
-    filters = () if isinstance(analysis.root, exp.Describe) else tuple(one.filter for one in by_ref.values())
-    plan = replace(planned.plan, reads_more=bool(analysis.others), filters=filters)
-    return replace(planned, plan=plan, routers=(*by_ref.values(), *planned.routers))
+        return Query(analysis, conditions, routes, copies_rows)
+
+    def _joins_streams(self) -> bool:
+        """Return whether an exchange could keep rows of local shards from being copied to the gateway."""
+        query = self._query
+        if query is None or not self._may_push or not query.copies_rows or query.analysis.others:
+            return False
+        return sum(not ref.table.is_reference for ref in query.analysis.refs) > 1
 
 
-def route_query(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> Planned | None:
-    """The plan of a query whose conditions on shard keys leave one shard; None for any other."""
-    analysis = analyse(number_parameters(text), catalog)
-    if analysis is None or not analysis.refs or not _may_route(analysis):
-        return None
-    try:
-        by_ref = routers(analysis, collect(analysis, binder.is_collated))
-    except RecursionError:
-        return None
-    return _by_shard_key(analysis, by_ref, parameters, catalog.version)
+def _rows_read(query: Query) -> dict[TableRef, TableRoute]:
+    """Return the routes of a query. DESCRIBE needs any one shard, which knows the keys and defaults of the columns."""
+    if not isinstance(query.analysis.root, exp.Describe):
+        return query.routes
+    return {
+        ref: replace(route, shards=(), reason="DESCRIBE reads no rows") for ref, route in query.routes.items()
+    }
+
+
+def _pruned(query: Query, parameters: Parameters, statistics: Statistics | None) -> Query:
+    """Return the query without the shards that statistics rule out."""
+    if statistics is None:
+        return query
+    routes: dict[TableRef, TableRoute] = {}
+    for ref, route in query.routes.items():
+        comparisons = query.conditions.comparisons[ref]
+        by_key = prune_by_key(route, comparisons, parameters, statistics, is_alone=len(query.routes) == 1)
+        routes[ref] = prune(by_key, comparisons, parameters, statistics)
+    return replace(query, routes=routes)
 
 
 def _may_route(analysis: Analysis) -> bool:
     """Whether a text means the same on a shard."""
     return not analysis.others and not analysis.uses_row_numbers() and not analysis.tells_its_database()
-
-
-def _by_shard_key(
-    analysis: Analysis, by_ref: dict[TableRef, RefRouter], parameters: Parameters, version: int
-) -> Planned | None:
-    routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
-    if isinstance(analysis.root, exp.Describe):
-        # It reads no row. A shard knows the keys and defaults of the columns, which a union of shards does not have.
-        routes = {
-            ref: replace(route, shards=(), reason="DESCRIBE reads no rows") for ref, route in routes.items()
-        }
-    routed = _routed(routes, version)
-    if routed is None:
-        return None
-    return Planned(routed, analysis.text, RoutedShape(tuple(by_ref.values()), version))
-
-
-def _plan_tables(
-    analysis: Analysis,
-    conditions: Conditions,
-    by_ref: dict[TableRef, RefRouter],
-    parameters: Parameters,
-    catalog: Catalog,
-    binder: Binder,
-    allow: frozenset[Tier],
-    moving: Moving | None,
-    statistics: Statistics | None,
-) -> Planned:
-    if moving is not None and (
-        "COLLATE" in analysis.text.upper() or any(moving.stays(ref.table) for ref in analysis.refs)
-    ):
-        moving = None
-    may_route = Tier.ROUTE in allow and _may_route(analysis)
-    if may_route and (planned := _by_shard_key(analysis, by_ref, parameters, catalog.version)) is not None:
-        return planned
-    routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
-    query = Query(analysis, conditions, _pruned(routes, conditions, parameters, statistics))
-    routed = _routed(query.routes, catalog.version) if may_route else None
-    # No other shape is kept: the next statement of that shape, or the next change, asks the statistics again.
-    shape = _by_unique_key(by_ref, conditions, catalog.version) if may_route else None
-    if routed is not None:
-        return Planned(routed, analysis.text, shape)
-    return replace(_over_shards(query, parameters, catalog, binder, allow, moving, statistics), shape=shape)
-
-
-def _over_shards(
-    query: Query,
-    parameters: Parameters,
-    catalog: Catalog,
-    binder: Binder,
-    allow: frozenset[Tier],
-    moving: Moving | None,
-    statistics: Statistics | None,
-) -> Planned:
-    if are_hidden(binder.functions()):
-        return _gathered(query, catalog, binder, moving, "a macro has the name of an aggregate function")
-    if Tier.SPLIT not in allow:
-        return _gathered(query, catalog, binder, moving, "the split tier is not allowed")
-    return _split(query, parameters, catalog, binder, moving, statistics)
-
-
-def _split(
-    query: Query,
-    parameters: Parameters,
-    catalog: Catalog,
-    binder: Binder,
-    moving: Moving | None,
-    statistics: Statistics | None,
-) -> Planned:
-    """Push what can be pushed, of the query as it is written or as a rule writes it; gather the rest."""
-    text = query.analysis.text
-    outcome = as_written = split(query, catalog.version, binder, moving)
-    rewritten = (
-        rewrite(query.analysis, catalog, binder, moves=moving is not None, statistics=statistics)
-        if isinstance(outcome, str) or outcome.moved_bytes
-        else None
-    )
-    because = ""
-    more: tuple[RefRouter, ...] = ()
-    if rewritten is not None:
-        because = f"{rewritten.reason}; "
-        conditions = collect(rewritten.analysis, binder.is_collated)
-        by_ref = routers(rewritten.analysis, conditions)
-        # A rule may have shown that a condition counts for one more table: that needs shards of its own.
-        more = tuple(by_ref.values())
-        routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
-        query = Query(rewritten.analysis, conditions, _pruned(routes, conditions, parameters, statistics))
-        outcome = split(query, catalog.version, binder, moving)
-    if isinstance(as_written, Plan) and (
-        isinstance(outcome, str) or as_written.moved_bytes <= outcome.moved_bytes
-    ):
-        return Planned(as_written, text, None)
-    if isinstance(outcome, Plan):
-        return Planned(replace(outcome, reason=because + outcome.reason), text, None, more)
-    pushed = push_subqueries(query, binder, moving)
-    gathered = _gathered(query, catalog, binder, moving, because + outcome, pushed)
-    return replace(gathered, text=text, routers=more)
-
-
-def _gathered(
-    query: Query,
-    catalog: Catalog,
-    binder: Binder,
-    moving: Moving | None,
-    reason: str,
-    pushed: Sequence[Replacement] = (),
-) -> Planned:
-    """Bring the rows of all tables to the gateway, but for the subqueries that are pushed."""
-    analysis = query.analysis
-    leaving = None
-    if moving is not None:
-        leaving = Leavings(query, moving, portable_in(analysis, binder)).gathered
-    plan = gather(analysis, query.routes, catalog.version, reason, pushed, leaving)
-    if _shows_its_text(analysis):
-        columns = binder.describe(analysis.text)
-        if columns is not None:
-            plan = replace(plan, names=tuple(column.name for column in columns))
-    return Planned(plan, analysis.text, None)
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
@@ -253,23 +277,6 @@ def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
     if shard is None:
         return None
     return Plan(Tier.ROUTE, _routed_reason(list(routes.values())), tuple(routes.values()), version, shard)
-
-
-def _pruned(
-    routes: dict[TableRef, TableRoute],
-    conditions: Conditions,
-    parameters: Parameters,
-    statistics: Statistics | None,
-) -> dict[TableRef, TableRoute]:
-    """The routes without the shards that statistics rule out."""
-    if statistics is None:
-        return routes
-    found: dict[TableRef, TableRoute] = {}
-    for ref, route in routes.items():
-        comparisons = conditions.comparisons[ref]
-        by_key = prune_by_key(route, comparisons, parameters, statistics, is_alone=len(routes) == 1)
-        found[ref] = prune(by_key, comparisons, parameters, statistics)
-    return found
 
 
 def _by_unique_key(

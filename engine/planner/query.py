@@ -15,3 +15,5 @@ class Query:
     analysis: Analysis
     conditions: Conditions
     routes: dict[TableRef, TableRoute]
+    copies_rows: bool = False
+    """The rows that leave a shard are copied, so the plan should return few."""

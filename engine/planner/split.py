@@ -24,7 +24,6 @@ from .analysis import TableRef
 from .binder import Binder
 from .block import Block, as_block, render
 from .mergeable import Kinds, TwoSteps, telling_arguments, two_steps
-from .moving import Moving, dearer_than_gathering
 from .parsing import DIALECT
 from .plan import Fragment, FragmentSlot, Piece, Plan
 from .query import Query
@@ -57,47 +56,39 @@ class PushedBlock:
         return self.before, FragmentSlot(self.fragment, _ALIAS), self.after
 
 
-def split(query: Query, version: int, binder: Binder, moving: Moving | None = None) -> Plan | str:
+def split(query: Query, version: int, binder: Binder) -> Plan | str:
     """The plan that pushes work under the shards, or the reason why nothing is pushed."""
     analysis = query.analysis
-    pushed = push_block(query, analysis.root, analysis.text, "fragment_1", binder, moving)
+    pushed = push_block(query, analysis.root, analysis.text, "fragment_1", binder)
     if isinstance(pushed, str):
         return pushed
     merge = pushed.pieces()
     return Plan(Tier.SPLIT, pushed.fragment.reason, pushed.fragment.routes, version, merge=merge)
 
 
-def push_block(
-    query: Query, select: exp.Expr, text: str, name: str, binder: Binder, moving: Moving | None = None
-) -> PushedBlock | str:
+def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Binder) -> PushedBlock | str:
     """Push one SELECT of a query, whose text is `text`, under the shards; or the reason why that cannot be.
 
-    name: of the fragment. moving: what is known when rows cost something to move; None where they do not.
+    name: of the fragment.
     """
-    block = as_block(query, select, binder, moving)
+    block = as_block(query, select, binder)
     if isinstance(block, str):
         return block
     grouping = grouping_of(block, binder)
     if isinstance(grouping, str):
         return grouping
-    shape = _shape_of(block, grouping, moving)
+    shape = _shape_of(block, grouping, copies_rows=query.copies_rows)
     if isinstance(shape, str):
         return shape
-    if moving is None and _repeats_much(block, binder):
+    if not query.copies_rows and _repeats_much(block, binder):
         return "each shard would read and hash the same reference tables"
     if not binder.same_meaning(text, block.select.sql(dialect=DIALECT)):
         return "the statement cannot be rewritten without changing its meaning"
     columns = binder.describe(text)
     if columns is None:
         return "it cannot be bound on its own"
-    if moving is not None and (block.placing is not None or shape is Shape.ALL_ROWS):
-        moved = block.placing.moved_bytes if block.placing is not None else 0
-        rows = _answered_rows(block, grouping, binder)
-        dear = dearer_than_gathering(moving, moved, block.gathered_bytes, rows, columns)
-        if dear is not None:
-            return dear
     if shape is Shape.PARTIAL_AGGREGATES:
-        if moving is None and _has_many_groups(block, grouping, binder):
+        if not query.copies_rows and _has_many_groups(block, grouping, binder):
             return "it has too many groups to benefit from partial aggregation"
         pushed = _push_parts(block, grouping, columns, binder)
     else:
@@ -130,7 +121,7 @@ def _reason(shape: Shape, apart_by: TableRef | None) -> str:
     return "each shard sorts, limits or deduplicates its own rows first"
 
 
-def _shape_of(block: Block, grouping: Grouping, moving: Moving | None) -> Shape | str:
+def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape | str:
     """The shape of a block, or why nothing of it is pushed."""
     select = block.select
     distinct = select.args.get("distinct")
@@ -148,7 +139,7 @@ def _shape_of(block: Block, grouping: Grouping, moving: Moving | None) -> Shape 
         return Shape.TOP_ROWS
     if select.args.get("limit") is not None:
         return Shape.TOP_ROWS
-    if moving is not None and len(block.own_refs) > 1:
+    if copies_rows and len(block.own_refs) > 1:
         return Shape.ALL_ROWS
     return "all rows are part of the result: there is nothing to push down"
 
@@ -216,21 +207,6 @@ def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:
         counted_in(block.select, grouping),
     )
     return rows is not None and rows > MOST_GROUPS
-
-
-def _answered_rows(block: Block, grouping: Grouping, binder: Binder) -> int:
-    """About how many rows the shards answer with, all together."""
-    select = block.select
-    bound = _fragment_limit(select.args.get("limit"), select.args.get("offset"))
-    if bound is not None and not grouping.is_aggregated:
-        return int(bound) * len(block.shards)
-    if grouping.is_aggregated and not grouping.groups:
-        return len(block.shards)
-    groups = ", ".join(group.sql(dialect=DIALECT) for group in grouping.groups)
-    behind = f" GROUP BY {groups}" if groups else ""
-    # DuckDB expects nothing of tables that are empty, but a plan is kept while they fill.
-    sql = f"SELECT 1{_source(select).sql(dialect=DIALECT)[8:]}{behind}"
-    return max(1, binder.estimated_rows(sql, counted_in(select, grouping)) or 0)
 
 
 def _source(select: exp.Select) -> exp.Select:

@@ -1,4 +1,4 @@
-"""This command tries the planner of distributed tables on local shards, to show what a single planner would cost."""
+"""This command times the exchange stage on attached shards, to show what the split stage saves."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from functools import partial
 
 import click
 
-from duckraft.engine.cluster.distributed.queries.binding import Binding
 from duckraft.engine.database import Database
+from duckraft.engine.executor.queries.planner_environment import SessionEnvironment
 from duckraft.engine.executor.queries.queries import plan_anew
+from duckraft.engine.planner.distributed.environment import Exchanges
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from duckraft.engine.planner.distributed.planner import plan_bound
 
@@ -32,8 +33,9 @@ class _RowCounts:
 
 def _plan_bound(context, sql, parameters):
     catalog = context.gateway.catalog
-    binding = Binding(context, catalog, catalog.default_shards)
-    plan_bound(binding.export(sql, parameters), binding, _RowCounts(context.gateway), catalog.version)
+    environment = SessionEnvironment(context, catalog, catalog.default_shards, [sql])
+    exchanges = Exchanges(environment, _RowCounts(context.gateway), with_estimates=False)
+    plan_bound(sql, parameters, exchanges, catalog.version)
 
 
 def _best_ms(run):

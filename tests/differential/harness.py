@@ -12,6 +12,7 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,12 +20,12 @@ import duckdb
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError
-from duckraft.engine.planner.moving import JoinStrategy
-from duckraft.engine.planner.plan import Plan
+from duckraft.engine.planner.plan import MoveKind, Plan
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
 from duckraft.engine.storage.duck import translate
 from duckraft.engine.types import Parameters
+from tests.engine.planner.distributed.estimates import JOINS, favoring
 
 RELATIVE_TOLERANCE = 1e-9
 ROWS_SHOWN = 12
@@ -33,10 +34,10 @@ MESSAGE_LENGTH = 400
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """What a session is allowed when it runs a query. None: everything. binding: see `own_settings.py`."""
+    """What a session is allowed when it runs a query. None: everything. joins: what its statistics favor."""
 
     tiers: frozenset[Tier] | None = None
-    joins: frozenset[JoinStrategy] | None = None
+    joins: MoveKind | None = None
     binding: str = "attached"
 
 
@@ -47,11 +48,7 @@ WAYS: dict[str, Way] = {
     "gather": Way(frozenset({Tier.GATHER})),
     "streamed": Way(binding="streamed"),
     "streamed, gather": Way(frozenset({Tier.GATHER}), binding="streamed"),
-    **{
-        f"streamed, {strategy}": Way(joins=frozenset({strategy}), binding="streamed")
-        for strategy in JoinStrategy
-        if strategy is not JoinStrategy.GATHER
-    },
+    **{f"streamed, {strategy}": Way(joins=strategy, binding="streamed") for strategy in JOINS},
     "nodes": Way(binding="nodes"),
 }
 
@@ -303,11 +300,12 @@ class Sharded:
         """Where a query is answered otherwise than `expected` in one way."""
         self._allow(way)
         self.answers += 1
-        got = self._ask(statement)
-        found = difference(expected, got, ordered=statement.ordered)
-        if found is None:
-            return None
-        plan = self._plan(statement)
+        with favoring(WAYS[way].joins) if WAYS[way].joins else nullcontext():
+            got = self._ask(statement)
+            found = difference(expected, got, ordered=statement.ordered)
+            if found is None:
+                return None
+            plan = self._plan(statement)
         told = "no plan" if plan is None else f"{plan.tier} plan: {plan.reason}"
         return Mismatch(statement, self.place, way, told, expected, got, found)
 
@@ -341,7 +339,7 @@ class Sharded:
 
     def _allow(self, way: str) -> None:
         context, allowed = self.session.context, WAYS[way]
-        context.allowed_tiers, context.allowed_joins = allowed.tiers, allowed.joins
+        context.allowed_tiers = allowed.tiers
         context.binding = allowed.binding
 
     def _plan(self, statement: Statement) -> Plan | None:

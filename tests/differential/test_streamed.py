@@ -9,7 +9,8 @@ from contextlib import closing
 
 import pytest
 
-from duckraft.engine.planner.moving import JoinStrategy
+from duckraft.engine.planner.plan import MoveKind
+from tests.engine.planner.distributed.estimates import JOINS, favoring
 
 from .corpus import load_plain, load_sharded, statements, themes
 from .harness import WAYS, Outcome, Statement, ask_plain, connect_plain
@@ -59,14 +60,11 @@ def test_every_streamed_way_has_its_place() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "strategy", [JoinStrategy.BROADCAST, JoinStrategy.REPARTITION, JoinStrategy.REDUCTION]
-)
-def test_each_way_moves_what_its_name_says(strategy: JoinStrategy) -> None:
+@pytest.mark.parametrize("strategy", JOINS)
+def test_each_way_moves_what_its_name_says(strategy: MoveKind) -> None:
     """Without moves the comparison would show nothing."""
-    with closing(load_sharded("hash", 3)) as sharded:
-        context = sharded.session.context
-        context.binding, context.allowed_joins = "streamed", frozenset({strategy})
-        sql = "SELECT count(*) FROM orders o JOIN items i ON i.order_id = o.order_id"
-        kinds = {move.kind for fragment in sharded.session.plan(sql).fragments() for move in fragment.moves()}
-    assert {str(kind) for kind in kinds} == {str(strategy)}
+    with closing(load_sharded("hash", 3)) as sharded, favoring(strategy):
+        sharded.session.context.binding = "streamed"
+        sql = "SELECT count(*) FROM orders o LEFT JOIN items i ON i.order_id + 1 = o.order_id WHERE o.order_id > 3"
+        sql = sql if strategy is MoveKind.KEYS else sql.replace("LEFT ", "")
+        assert strategy in {move.kind for move in sharded.session.plan(sql).moves()}

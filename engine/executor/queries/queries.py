@@ -33,14 +33,13 @@ from .fragments import is_planned
 from .index_scans import run_narrowed
 from .memory import run_in_room
 from .own_rows import seeing_own
-from .readers import NODES, spread_of
+from .readers import spread_of
 from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from ...gateway.connections.overlay import Overlay
-    from ...planner.moving import Moving
     from ...planner.plan import Plan
     from ...planner.planner import Planned
     from .replica_scan import Spread
@@ -184,7 +183,8 @@ def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> 
 
 def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:
     """The shards of the database that a plan may read."""
-    return {shard for _, shard in _tables_read(context, plan, sql)}
+    read = {shard for _, shard in _tables_read(context, plan, sql)}
+    return read | plan.places() if plan.is_bound else read
 
 
 def _sees_itself(context: Context, plan: Plan, sql: str) -> bool:
@@ -375,11 +375,20 @@ def plan_anew(context: Context, sql: str, parameters: Parameters, *, prune: bool
 
 
 def _planned(
-    context: Context, sql: str, parameters: Parameters, *, prune: bool = True, without: Tier | None = None
+    context: Context,
+    sql: str,
+    parameters: Parameters,
+    *,
+    prune: bool = True,
+    without: Tier | None = None,
+    on_replicas: bool = False,
 ) -> Planned:
-    """Plan a query and keep its shape for the next one. without: a tier that must not be used."""
+    """Plan a query and keep its shape for the next one.
+
+    without: a tier that must not be used. on_replicas: other nodes read some of the shards.
+    """
     from ...planner.gather import over_views
-    from ...planner.planner import Planned, plan_query
+    from ...planner.planner import Planned, Shards, plan_query
 
     if is_planned(context, sql):
         version = context.gateway.catalog.version
@@ -391,25 +400,17 @@ def _planned(
     allow -= {without}
     gateway = context.gateway
     statistics = gateway.statistics if prune else None
+    copies_rows, exchanges = bool(context.connections.transactions.writers()), None
+    if not copies_rows and (on_replicas or context.binding == "streamed"):
+        from .planner_environment import local_exchanges
+
+        copies_rows, exchanges = True, local_exchanges(context, sql, on_replicas=on_replicas)
     with context.binder.given(parameters) as binder:
-        planned = plan_query(sql, parameters, gateway.catalog, binder, allow, _moving(context), statistics)
-        planned = binder.noted(planned)
+        shards = Shards(gateway.catalog, binder, allow, statistics, copies_rows, exchanges)
+        planned = binder.noted(plan_query(sql, parameters, shards))
     if planned.shape is not None and context.plans_are_shared:
         context.plans.keep(sql, planned.shape)
     return planned
-
-
-def _moving(context: Context) -> Moving | None:
-    """What the planner must know when the rows of shards cost something to move; None if they do not."""
-    from ...planner.moving import JoinStrategy, Moving
-
-    if context.binding not in ("streamed", NODES):
-        if not context.connections.transactions.writers():
-            return None
-        # What leaves a writer is copied.
-        return Moving(context.gateway.statistics, context.collations.has, frozenset({JoinStrategy.GATHER}))
-    allowed = frozenset(JoinStrategy) if context.allowed_joins is None else context.allowed_joins
-    return Moving(context.gateway.statistics, context.collations.has, allowed)
 
 
 def shared_plan(
@@ -418,11 +419,7 @@ def shared_plan(
     """As `spread_of`, for a plan of this statement."""
 
     def split() -> Plan:
-        before, context.binding = context.binding, NODES
-        try:
-            return plan_anew(context, sql, parameters, prune=False)
-        finally:
-            context.binding = before
+        return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
 
     return spread_of(context, plan, lambda found: shards_read(context, found, sql), split)
 

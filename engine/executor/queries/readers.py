@@ -53,16 +53,14 @@ def spread_of(
         others = [other for other in others if other.host != here.host]  # They would share its processors.
     if not others:
         return plan, None, "no other node is available"
-    if is_auto:
-        if (why := why_small(read, here.threads)) is not None:
-            return plan, None, why
-        shared = split()
-        if travels(shared):
-            return plan, None, "its rows would have to be sent between nodes"
-        plan = shared
-    shards = sorted(set(numbers_of(plan)) - {REFERENCE_SHARD})
+    if is_auto and (why := why_small(read, here.threads)) is not None:
+        return plan, None, why
+    shared = split()
+    if is_auto and travels(shared):
+        return plan, None, "its rows would have to be sent between nodes"
+    shards = sorted(set(numbers_of(shared)) - {REFERENCE_SHARD})
     if not shards:
         return plan, None, "every node has the reference tables"
     readers = [here, *others]
     dealt = deal(balancer, shards, readers, next(_turns))
-    return plan, Spread(cluster.reads, readers, dealt), f"assigned by {balancer}"
+    return shared, Spread(cluster.reads, readers, dealt), f"assigned by {balancer}"

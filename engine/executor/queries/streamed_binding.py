@@ -9,7 +9,7 @@ Promises: all shards are read as of one moment. A few batches for each scan are 
 any shard ends the statement, and is the one that the user sees. What was opened or registered is gone after `close`.
 Other nodes of a cluster may read some of the shards (`replica_scan.py`). Then nothing is moved: each node has what a
 move would bring. Groups of nodes have only what is theirs, and bring each other the rest.
-Leaves to others: what is moved, and why (`planner/moving.py`); types that Arrow changes
+Leaves to others: what is moved, and why (`planner/distributed`); types that Arrow changes
 (`gateway/connections/transport.py`).
 """
 
@@ -21,6 +21,7 @@ import threading
 import uuid
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
@@ -29,12 +30,11 @@ from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
 from ...gateway.results.query_start import Opening, WantsArrow
 from ...gateway.results.result import Result
-from ...gateway.shards.binding import attached_sql, rows_name, union_of
-from ...gateway.shards.names import shard_table
+from ...gateway.shards.binding import attached_sql, attached_text, rows_name, union_of
 from ...gateway.shards.stub_tables import ROWID, empty_table, numbered_name
 from ...monitoring.recorder import expect, work
 from ...parser.parameters import check_parameters, parameters_in
-from ...planner.plan import Fragment, Move, Plan
+from ...planner.plan import Fragment, Move, MoveKind, Plan
 from ...storage import duck
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
@@ -164,7 +164,7 @@ class Streams:
         """The merge SQL of a plan over its fragments, whose moves have been done. Raises errors.Error."""
         fragments = plan.fragments()
         kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
-        if self._spread is not None and self._spread.are_apart:
+        if plan.is_bound or (self._spread is not None and self._spread.are_apart):
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
@@ -288,7 +288,7 @@ class Streams:
         if fragment.name not in self._forms:
             with self._reader(None if are_apart else place) as reader:
                 self._forms[fragment.name] = form_of(
-                    fragment, reader, first, self._parameters, is_remote=are_apart
+                    fragment, reader, first, self._parameters, is_remote=are_apart or bool(fragment.row_type)
                 )
         form = self._forms[fragment.name]
         if form.schema is None:
@@ -300,7 +300,10 @@ class Streams:
     def _move(self, move: Move) -> None:
         """Bring a move's rows to where they are read."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
-        self._keep(move.name, move.source, *self._relation(move.source), number)
+        for shard in move.destinations:
+            name, source = _part(move, shard)
+            if name not in self._tables:
+                self._keep(name, source, *self._relation(source), number)
 
     def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
         """Write the rows of a fragment's `_relation` into a table, whose name is returned. more: behind `SELECT *`."""
@@ -323,7 +326,7 @@ class Streams:
 
     def _moved(self, move: Move, shard: int) -> str:
         """The rows that a move brought to a shard."""
-        table = self._tables[move.name]
+        table = self._tables[_part(move, shard)[0]]
         if move.number_sql is None:
             return table
         return f"(SELECT * EXCLUDE ({_DESTINATION}) FROM {table} WHERE {_DESTINATION} = {shard})"
@@ -331,7 +334,7 @@ class Streams:
     def _sql(self, fragment: Fragment, shard: int) -> str:
         if self._spread is not None:
             return self._spread.text(fragment, shard)
-        return fragment.sql(lambda table: shard_table(table, shard), lambda move: self._moved(move, shard))
+        return attached_text(fragment, shard, self._moved)
 
     def _scan(self, fragment: Fragment, select: str, schema: pa.Schema) -> pa.RecordBatchReader:
         """Start reading a fragment on all its shards."""
@@ -478,7 +481,9 @@ def start(
     `Streams`.
     """
     connection = connections.gateway
-    if not plan.is_bound:
+    if plan.is_bound:
+        parameters = None  # It contains their values.
+    else:
         # Each text gets the parameters that it uses: DuckDB would not notice one too many.
         check_parameters(attached_sql(plan), parameters)
     duck.abandon(connection)
@@ -497,6 +502,13 @@ def start(
     except Exception as error:
         streams.close()
         raise streams.failure or error from None
+
+
+def _part(move: Move, shard: int) -> tuple[str, Fragment]:
+    """Return the name and the source of the table in which a shard finds its rows of a move."""
+    if move.kind is MoveKind.MATERIALIZE:
+        return f"{move.name}_{shard}", replace(move.source, shards=(shard,))
+    return move.name, move.source
 
 
 def _stream_name(fragment: Fragment) -> str:

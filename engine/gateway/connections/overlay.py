@@ -30,13 +30,13 @@ from typing import TYPE_CHECKING
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, NotSupportedError
 from ...parser.parameters import check_parameters, parameters_in
-from ...planner.plan import Fragment, Move, Plan, TableSlot
+from ...planner.plan import Fragment, Plan, TableSlot
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from ..shards.aggregate_states import as_values, cast_list, has_states
-from ..shards.binding import attached_sql, attached_text, moved_rows, rows_name, union_of
+from ..shards.binding import attached_sql, attached_text, rows_name, union_of
 from ..shards.names import shard_table
-from .carrying import Source, bring, described, make_like
+from .carrying import Source, bring, make_like
 from .reach import reached
 from .transport import can_be_carried
 
@@ -76,7 +76,6 @@ class Overlay:
         self._is_collated = is_collated
         self._made: list[str] = []
         self._copies: dict[tuple[tuple[str, str], int, bool], str] = {}
-        self._moves: dict[str, str | None] = {}
         self._shown: set[tuple[str, str]] = set()
         self._parameters: Parameters = None
 
@@ -138,7 +137,6 @@ class Overlay:
         """Drop what was made, unless its transaction or its connection has taken it along. Closing twice is fine."""
         made, self._made = self._made, []
         self._copies.clear()
-        self._moves.clear()
         self._shown.clear()
         for what in reversed(made):
             _drop(self._connection, what)
@@ -170,8 +168,7 @@ class Overlay:
         """The rows of a fragment on all its shards."""
         own = [shard for shard in fragment.shards if self._is_own(fragment, shard)]
         others = [shard for shard in fragment.shards if shard not in own]
-        is_touched = bool(own or self._changed_references(fragment))
-        if not is_touched and all(self._moved(move) is None for move in fragment.moves()):
+        if not own and not self._changed_references(fragment):
             return union_of(fragment)
         parts = [self._here(fragment, shard) for shard in others]
         return " UNION ALL ".join([*parts, *self._fetched(fragment, own)] if own else parts)
@@ -193,26 +190,7 @@ class Overlay:
 
     def _here(self, fragment: Fragment, shard: int) -> str:
         """The fragment's text for a shard, to run on the gateway's connection."""
-        return fragment.sql(
-            lambda table: self.relation(table, 0 if table.is_reference else shard),
-            lambda move: f"({self._arrived(move, shard)})",
-        )
-
-    def _arrived(self, move: Move, shard: int) -> str:
-        """A query on the gateway's connection for what a move brings to a shard."""
-        return moved_rows(move, shard, self._moved(move) or f"({union_of(move.source)})")
-
-    def _moved(self, move: Move) -> str | None:
-        """A table of the gateway's connection with what moves; None if the attached shards have just that."""
-        if move.name not in self._moves:
-            union = self._union(move.source)
-            table = None
-            if union != union_of(move.source):
-                table = self._new_table()
-                sql = f"CREATE TEMP TABLE {table} AS {union}"
-                duck.execute(self._connection, sql, parameters_in(sql, self._parameters))
-            self._moves[move.name] = table
-        return self._moves[move.name]
+        return fragment.sql(lambda table: self.relation(table, 0 if table.is_reference else shard))
 
     def _fetched(self, fragment: Fragment, own: Sequence[int]) -> list[str]:
         """Queries on the gateway's connection for a fragment's rows on shards that the transaction has changed."""
@@ -227,54 +205,28 @@ class Overlay:
             sources: list[Source] = []
             for shard in own:
                 writer = self._written[fragment.place(shard)]
-                names = self._lend(fragment, shard, writer, lent)
+                names = self._lend(fragment, writer, lent)
                 if names is None:
                     return [self._here(fragment, shard) for shard in own]
                 sources.append((writer, _there(fragment, shard, names)))
             bring(self._connection, rows, sources, columns, states, self._parameters)
         return [f"SELECT * FROM {rows}"]
 
-    def _lend(
-        self, fragment: Fragment, shard: int, writer: duck.Connection, lent: ExitStack
-    ) -> dict[str, str] | None:
-        """Bring to a writer what it needs and does not see: the names there of moved relations and reference tables.
+    def _lend(self, fragment: Fragment, writer: duck.Connection, lent: ExitStack) -> dict[str, str] | None:
+        """Copy the changed reference tables of a fragment to a writer, and return their names there.
 
-        lent: gets what drops them again. None if they cannot be brought.
+        lent: gets what drops them again. The result is None if they cannot be copied.
         """
-        queries: dict[str, tuple[str, str | None]] = {
-            move.name: (self._arrived(move, shard), None) for move in fragment.moves()
-        }
-        for table in self._changed_references(fragment):
-            name = shard_table(table, 0)
-            select = f"SELECT {_columns_of(table)} FROM "
-            queries[name] = (select + self.relation(table, 0), select + name)
         names: dict[str, str] = {}
-        for name, (query, like) in queries.items():
-            rows = self._lent_rows(writer, query, like, lent)
-            if rows is None:
+        for name, table in {shard_table(one, 0): one for one in self._changed_references(fragment)}.items():
+            select = f"SELECT {_columns_of(table)} FROM "
+            copy = names[name] = f"temp.duckraft_own_{next(_numbers)}"
+            lent.callback(_drop, writer, f"TABLE IF EXISTS {copy}")
+            columns = make_like(writer, copy, select + name)
+            if not can_be_carried(columns, {}):
                 return None
-            names[name] = rows
+            bring(writer, copy, [(self._connection, select + self.relation(table, 0))], columns)
         return names
-
-    def _lent_rows(
-        self, writer: duck.Connection, query: str, like: str | None, lent: ExitStack
-    ) -> str | None:
-        """A table of a writer with the rows of a query on the gateway's connection; None if they cannot be brought.
-
-        like: a query that the writer can run and that has the same columns, with their collations, if they have any.
-        """
-        table = f"temp.duckraft_own_{next(_numbers)}"
-        lent.callback(_drop, writer, f"TABLE IF EXISTS {table}")
-        if like is not None:
-            columns = make_like(writer, table, like)
-        else:
-            columns = described(self._connection, query, self._parameters)
-            listed = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
-            duck.execute(writer, f"CREATE TEMP TABLE {table} ({listed})")
-        if not can_be_carried(columns, {}):
-            return None
-        bring(writer, table, [(self._connection, query)], columns, None, self._parameters)
-        return table
 
 
 def _drop(connection: duck.Connection, what: str) -> None:
@@ -286,14 +238,14 @@ def _drop(connection: duck.Connection, what: str) -> None:
 def _there(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
     """The fragment's text for a shard, to run on the shard's writer.
 
-    lent: the names there of moved relations and reference tables, by the names that these have elsewhere.
+    lent: the names there of reference tables, by the names that these have elsewhere.
     """
 
     def name_of(table: Table) -> str:
         name = shard_table(table, shard)
         return lent.get(name, name)
 
-    return fragment.sql(name_of, lambda move: lent[move.name])
+    return fragment.sql(name_of)
 
 
 def _tables_in(fragment: Fragment) -> list[Table]:

@@ -5,6 +5,7 @@ Promises: the SQL it makes gives the rows of the fragment on all its shards, eac
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ...storage.shard import PREFIX
@@ -58,27 +59,33 @@ def union_of(fragment: Fragment) -> str:
     return " UNION ALL ".join(attached_text(fragment, shard) for shard in fragment.shards)
 
 
-def attached_text(fragment: Fragment, shard: int) -> str:
-    """The fragment's text for one of its shards, where all are attached."""
-    return fragment.sql(
-        lambda table: shard_table(table, shard),
-        lambda move: f"({moved_rows(move, shard, f'({union_of(move.source)})')})",
+def attached_text(fragment: Fragment, shard: int, stored: Callable[[Move, int], str] | None = None) -> str:
+    """Return the fragment's text for one of its shards, where all are attached.
+
+    stored: gives the relation that a move has brought to a shard. Without it, the text computes these rows itself.
+    """
+    if not fragment.row_type:
+        return fragment.sql(lambda table: shard_table(table, shard))
+    text = fragment.sql(
+        lambda table: shard_table(table, 0 if table.is_reference else table.placements.index(shard)),
+        lambda move: (stored or _computed)(move, shard),
+        shard,
     )
+    return f"({text})"  # Its ORDER BY or LIMIT must not apply to a union around it.
+
+
+def _computed(move: Move, shard: int) -> str:
+    where = "" if move.number_sql is None else f" WHERE {move.number_sql} = {shard}"
+    return f"(SELECT * FROM ({union_of(move.source)}){where})"
 
 
 def _reads_most_of_many(fragment: Fragment) -> bool:
     count = len(fragment.shards)
-    if count <= MOST_BRANCHES or fragment.moves():
+    if count <= MOST_BRANCHES or fragment.row_type:
         return False
     return all(
         route.table.is_reference or route.table.strategy.shard_count <= 2 * count for route in fragment.routes
     )
-
-
-def moved_rows(move: Move, shard: int, source: str) -> str:
-    """A query for the rows that a move brings to one shard. source: a relation with all rows that move."""
-    rows = f"SELECT * FROM {source}"
-    return rows if move.number_sql is None else f"{rows} WHERE {move.number_sql} = {shard}"
 
 
 def view_sql(table: Table, query: str = "") -> tuple[str, str]:

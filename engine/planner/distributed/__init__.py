@@ -1,4 +1,4 @@
-"""The planner for queries on distributed tables: relational algebra over DuckDB's bound plan.
+"""The exchange stage of the planner applies relational algebra to DuckDB's bound plan.
 
 The input is the output of `EXPLAIN (SQL)` with the optimizer off, so views, macros, stars, parameters and casts are
 already resolved. The session's own connection binds the query, since only it knows the session's temporary objects and

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from ...catalog.model import Table
 from ...lazy import dataclass
+from ...types import Parameters
 from ..binder import Function
+from ..plan import Plan
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +30,10 @@ class Environment(Protocol):
     @property
     def group_count(self) -> int:
         """Groups are the places 0 to this number − 1; the coordinator is the place with this number."""
+        ...
+
+    def export(self, sql: str, parameters: Parameters) -> str:
+        """Return the bound plan of a query as SQL."""
         ...
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
@@ -73,3 +79,15 @@ class Statistics(Protocol):
     def source_rows(self, relation: str) -> int | None:
         """The rows of a relation of the coordinator that is no table of the catalog."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class Exchanges:
+    """This lets the planner move rows between shards."""
+
+    environment: Environment
+    statistics: Statistics
+    with_estimates: bool = True
+    """Every fragment gets an estimate, for EXPLAIN. Otherwise only what a decision needs is estimated."""
+    accepts: Callable[[Plan], bool] = lambda _plan: True
+    """It tells whether the executor can run a plan."""

@@ -23,7 +23,20 @@ from .cardinality import Estimator
 from .description import hint, steps
 from .environment import Environment
 from .expressions import Column, Trait, sql_of, typed_null
-from .operators import Clause, Exchange, Node, Query, Reference, Scan, Site, Source
+from .operators import (
+    Aggregate,
+    Clause,
+    Exchange,
+    Extend,
+    Filter,
+    Join,
+    Node,
+    Query,
+    Reference,
+    Scan,
+    Site,
+    Source,
+)
 from .placement import COORDINATOR, THIS_PLACE
 from .pruning import in_order
 from .writer import NO_COLUMN, Writer
@@ -153,7 +166,17 @@ class _Cutter:
         kind = MoveKind.GATHER if node.kind is MoveKind.BROADCAST and copies == 1 else node.kind
         destination = None if node.destination is None else sql_of(node.destination, writer.label)
         rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
-        move = Move(_moved(source), kind, source, places, destination, node.reason, rows, size)
+        move = Move(
+            _moved(source),
+            kind,
+            source,
+            places,
+            destination,
+            node.reason,
+            rows,
+            size,
+            all(map(_is_exact, nodes)),
+        )
         if any(one.traits & Trait.VOLATILE or isinstance(one, Clause) for one in nodes):
             return MoveSlot(move)
         # Rows that several parts of a query need move once, unless they are random or a sample.
@@ -187,6 +210,15 @@ class _Cutter:
             bytes=None if estimator is None else ceil(estimator.bytes(top, columns)),
         )
         return made, writer
+
+
+def _is_exact(node: Node) -> bool:
+    """Return whether an operator gives the same rows whatever the order of its input, which a sum of floats does
+    not."""
+    is_distinct = isinstance(node, Aggregate) and not node.calls
+    return node.is_deterministic and (
+        is_distinct or isinstance(node, Scan | Filter | Extend | Join | Exchange)
+    )
 
 
 def _moved(source: Fragment) -> str:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ...types import Parameters
 from ..plan import Plan
 from .decorrelation import decorrelate
 from .distribution import Distribution
-from .environment import Environment, Statistics
+from .environment import Exchanges
 from .expressions import Columns
 from .fragments import cut
 from .operators import UnsupportedError
@@ -16,26 +17,17 @@ from .pushdown import push_filters
 from .reader import read_query
 
 
-def plan_bound(
-    exported: str,
-    environment: Environment,
-    statistics: Statistics,
-    catalog_version: int,
-    *,
-    with_estimates: bool = False,
-) -> Plan:
-    """Plan what `EXPLAIN (SQL)` has exported without its optimizer. Raises UnsupportedError.
-
-    with_estimates: whether every fragment gets one. Otherwise only what a decision needs is estimated.
-    """
-    columns = Columns()
+def plan_bound(sql: str, parameters: Parameters, exchanges: Exchanges, catalog_version: int) -> Plan:
+    """Have DuckDB bind a query, and distribute its plan. Raises UnsupportedError."""
+    environment, columns = exchanges.environment, Columns()
+    exported = environment.export(sql, parameters)
     try:
         query = push_filters(read_query(exported, environment, columns))
         if query.ctes:
             query = push_filters(decorrelate(query))
-        distribution = Distribution(prune(query), environment, statistics, columns)
+        distribution = Distribution(prune(query), environment, exchanges.statistics, columns)
         distributed = prune(distribution.distributed())
-        estimator = distribution.planning.estimator if with_estimates else None
+        estimator = distribution.planning.estimator if exchanges.with_estimates else None
         plan = cut(distributed, environment, catalog_version, estimator)
         return replace(plan, needs_statistics=distribution.planning.needs_statistics)
     except RecursionError:

@@ -10,11 +10,10 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from ..analysis import REF, Analysis, TableRef, is_sorted_behind, receivers, resolve
+from ..analysis import INTEGERS, REF, Analysis, TableRef, is_sorted_behind, receivers, resolve
 from ..binder import Binder
 from ..block import function_name
 from ..conditions import has_column
-from ..moving import INTEGERS
 from ..parsing import DIALECT
 
 _RELATIONAL = (exp.Subquery, exp.From, exp.Join, exp.CTE, exp.With, exp.Select, exp.SetOperation)

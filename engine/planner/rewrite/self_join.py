@@ -12,9 +12,8 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ..aggregate import is_aggregate
-from ..analysis import REF, Analysis
+from ..analysis import REF, Analysis, type_of
 from ..binder import Binder
-from ..moving import type_of
 from .join import Join, join_of
 from .merging import select_of
 from .names import is_exact, is_plain_source, owner, set_args, sources_of

@@ -15,9 +15,8 @@ from collections.abc import Mapping, Sequence
 from sqlglot import exp
 
 from ...lazy import dataclass
-from ..analysis import Analysis, TableRef
+from ..analysis import INTEGERS, Analysis, TableRef, type_of
 from ..binder import Binder
-from ..moving import INTEGERS, type_of
 from ..parsing import DIALECT
 from ..statistics import Statistics
 from .join import join_of, joins_two_tables

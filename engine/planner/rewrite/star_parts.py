@@ -15,10 +15,9 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from ...types import Column
-from ..analysis import Analysis, TableRef
+from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
 from ..mergeable import Kinds, TwoSteps, plain_call, telling_arguments, two_steps
-from ..moving import type_of
 from ..parsing import DIALECT
 from ..statistics import Statistics
 from .merging import select_of

@@ -14,12 +14,11 @@ from sqlglot import exp
 
 from ...lazy import dataclass
 from ..aggregate import is_aggregate
-from ..analysis import Analysis, TableRef
+from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
 from ..block import SELECT_PARTS
 from ..conditions import has_column
 from ..mergeable import plain_call
-from ..moving import type_of
 from .join import touched
 from .names import owner, set_args
 from .star import Star

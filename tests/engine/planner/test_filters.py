@@ -9,7 +9,7 @@ import sqlglot
 
 from duckraft.engine.database import Database
 from duckraft.engine.planner.analysis import DIALECT, analyse
-from duckraft.engine.planner.filters import own_filters, selectivity
+from duckraft.engine.planner.filters import own_filters
 from duckraft.engine.session import Session
 
 PLAIN: tuple[tuple[str, list[str]], ...] = (
@@ -63,11 +63,15 @@ def database() -> Iterator[Database]:
 
 
 def filters(database: Database, text: str) -> dict[str, list[str]]:
-    """What may be applied to each table of a statement."""
+    """What may be applied to each table of a statement without a guard against errors."""
     analysis = analyse(text, database.catalog)
     assert analysis is not None
     return {
-        ref.name: [condition.sql(dialect=DIALECT) for condition in own_filters(analysis, ref)]
+        ref.name: [
+            condition.sql(dialect=DIALECT)
+            for condition in own_filters(analysis, ref, lambda same: same)
+            if not condition.find(sqlglot.exp.Try)
+        ]
         for ref in analysis.refs
     }
 
@@ -87,15 +91,6 @@ def test_an_outer_join_decides_what_may_be_applied_early(
 def test_a_column_that_two_tables_may_have_is_nobodys(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE c (x INTEGER, z INTEGER) SHARD BY HASH (x)")
     assert filters(database, "SELECT 1 FROM a, c WHERE x = 1 AND z = 2") == {"a": [], "c": ["z = 2"]}
-
-
-@pytest.mark.parametrize(
-    ("wider", "narrower"),
-    [("x > 1", "x = 1"), ("x IN (1, 2)", "x = 1"), ("x > 1 OR x = 5", "x > 1"), ("x > 1", "x > 1 AND x < 9")],
-)
-def test_a_condition_that_says_more_is_taken_to_leave_less(wider: str, narrower: str) -> None:
-    kept = [selectivity(sqlglot.parse_one(condition, read=DIALECT)) for condition in (wider, narrower)]
-    assert 1 >= kept[0] > kept[1] > 0
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,5 @@
-"""Plans of queries that read distributed tables.
+"""This module presents replication groups to the planner as shards, and caches the plans.
 
-A query whose shard keys name one group is sent there as it is. Any other is bound by DuckDB and planned by
-`planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over copies of
-what it uses (`planner/fallback.py`).
 Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
 Leaves to others: running a plan (`query_execution.py`).
 """
@@ -19,6 +16,7 @@ from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....commands.ddl.user_types import written_out
 from ....commands.explain import check_binds
 from ....executor.context import Context
+from ....executor.queries.planner_environment import SessionEnvironment, binds_the_same
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
@@ -27,15 +25,14 @@ from ....gateway.shards.stub_tables import numbered_name, with_rowid
 from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
-from ....planner.distributed.operators import UnsupportedError
-from ....planner.distributed.planner import plan_bound
-from ....planner.fallback import Source, plan_fallback
-from ....planner.plan import Fragment, Plan
-from ....planner.planner import route_query
+from ....planner.distributed.environment import Exchanges
+from ....planner.fallback import Source, Sources, plan_fallback
+from ....planner.plan import Plan
+from ....planner.planner import Shards, plan_query
+from ....planner.tier import Tier
 from ....types import Parameters
 from ..names.named_tables import called_macro, calls_sequence, scans_in, texts_reached
-from .binding import Binding, binds_the_same
-from .sampling import Samples
+from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
     from ....executor.queries.fragment_schemas import Forms
@@ -65,10 +62,6 @@ class GroupPlan:
         """
         return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
 
-    def fragments(self) -> list[Fragment]:
-        """Those of the plan, and those whose rows are moved to them."""
-        return self.plan.all_fragments()
-
     def marked(self, sql: str) -> str:
         """The query of a fragment whose form is known, as it is sent to a group."""
         if not self.plan.is_bound:
@@ -76,13 +69,9 @@ class GroupPlan:
         is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
         return marked(sql, PLANNED, BOUND, PLAIN_TYPES if is_plain else "")
 
-    def places(self) -> set[int]:
-        """Where they are read."""
-        return {fragment.place(shard) for fragment in self.fragments() for shard in fragment.shards}
-
     def groups_read(self) -> set[str]:
         """The groups that read some of it."""
-        return {self.group_of(place) for place in self.places()} - {""}
+        return {self.group_of(place) for place in self.plan.places()} - {""}
 
 
 def _bound_plans(_gateway: Gateway) -> BoundedCache[Hashable, tuple[tuple[int, ...], Plan]]:
@@ -108,7 +97,7 @@ def plan_over(
 
 
 def _exports_states(planned: GroupPlan) -> bool:
-    pieces = (piece for fragment in planned.fragments() for piece in fragment.pieces)
+    pieces = (piece for fragment in planned.plan.all_fragments() for piece in fragment.pieces)
     return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
 
 
@@ -129,22 +118,42 @@ def _plan(
     groups, known = groups_for(tables), context.gateway.shared(_bound_plans)
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
-    if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
+    if (
+        plan is not None
+        and sizes == GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes()
+    ):
         return _over(context, sessions, plan, groups)
-    if (plan := _routed(context, tables, groups, sql, parameters)) is not None:
-        return _over(context, sessions, plan, groups)
-    catalog = planned_over(context.gateway.catalog, groups, with_others=True)
-    samples = Samples(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
-    binding = Binding(context, catalog, len(groups))
-    try:
-        exported = binding.export(sql, parameters)
-        plan = plan_bound(exported, binding, samples, catalog.version, with_estimates=is_explained)
-    except UnsupportedError as error:
+    in_force = context.gateway.catalog
+    catalog = planned_over(in_force, groups, with_others=True)
+    samples = GroupStatistics(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
+    environment = SessionEnvironment(context, catalog, len(groups), texts_reached(context, sql))
+    may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
+
+    def sources() -> Sources:
         if not context.connections.snapshots.is_held:  # Else a mistake would end the transaction too early.
             check_binds(context, sql, 0, parameters)
-        return plan_gather(context, sessions, tables, sql, parameters, str(error))
-    if key is not None and samples.is_complete and not plan.reads_more and binds_the_same(context, sql):
-        known[key] = Samples(context, sessions, groups, _tables_of(plan)).size_classes(), plan
+        return _sources(context, groups, sql, parameters)
+
+    with context.binder.given(parameters) as binder:
+        shards = Shards(
+            planned_over(in_force, groups, context.temporaries),
+            binder,
+            frozenset(Tier) if may_route else frozenset(Tier) - {Tier.ROUTE},
+            exchanges=Exchanges(environment, samples, with_estimates=is_explained),
+            remote_sources=sources,
+        )
+        planned = plan_query(sql, parameters, shards)
+    plan = planned.plan
+    if planned.shape is not None and _is_shared(context, tables):
+        context.plans.keep(_MARK + sql, planned.shape)
+    if (
+        key is not None
+        and plan.is_bound
+        and samples.is_complete
+        and not plan.reads_more
+        and binds_the_same(context, sql)
+    ):
+        known[key] = GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes(), plan
     return _over(context, sessions, plan, groups)
 
 
@@ -158,6 +167,12 @@ def plan_gather(
 ) -> GroupPlan:
     """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
     groups = groups_for(tables)
+    with context.binder.given(parameters) as binder:
+        plan = plan_fallback(_sources(context, groups, sql, parameters), parameters, binder, reason)
+    return _over(context, sessions, plan, groups)
+
+
+def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Parameters) -> Sources:
     catalog, sources = planned_over(context.gateway.catalog, groups), []
     texts = list(texts_reached(context, number_parameters(sql), expands=True))
     # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
@@ -173,18 +188,25 @@ def plan_gather(
                 scans.append(("main", numbered_name(table).lower()) if is_numbered else table.key)
                 catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
         sources.append(Source(written_out(context.gateway, text), scans))
-    with context.binder.given(parameters) as binder:
-        plan = plan_fallback(sources, parameters, catalog, binder, reason)
-    return _over(context, sessions, plan, groups)
+    return sources, catalog
+
+
+def _is_shared(context: Context, tables: Sequence[GroupedTable]) -> bool:
+    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
+    return (
+        context.plans_are_shared and not context.temporaries and context.gateway.catalog.has_grouped(tables)
+    )
 
 
 def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:
     """All that a bound plan depends on, but for the sizes of tables; None if it is not to be kept."""
     gateway = context.gateway
-    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
-    is_shared = context.plans_are_shared and not context.temporaries and gateway.catalog.has_grouped(tables)
     typed = plan_key(sql, parameters)
-    if not is_shared or typed is None or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT:
+    if (
+        not _is_shared(context, tables)
+        or typed is None
+        or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT
+    ):
         return None
     settings = context.connections.deviating(gateway.settings_version) if gateway.settings_version else ()
     return typed, values, gateway.catalog.version, settings
@@ -192,23 +214,6 @@ def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters:
 
 def _tables_of(plan: Plan) -> list[Table]:
     return [route.table for route in plan.routes]
-
-
-def _routed(
-    context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
-) -> Plan | None:
-    """The plan that sends the text of a query to one group, if one has all that it needs."""
-    if called_macro(context, sql) is not None or calls_sequence(sql) or _NOT_ROUTED.search(sql):
-        return None
-    in_force = context.gateway.catalog
-    catalog = planned_over(in_force, groups, context.temporaries, with_others=True)
-    planned = route_query(sql, parameters, catalog, context.binder)
-    if planned is None or _reads_here(groups, planned.plan):
-        return None
-    is_shared = context.plans_are_shared and not context.temporaries and in_force.has_grouped(tables)
-    if planned.shape is not None and is_shared:
-        context.plans.keep(_MARK + sql, planned.shape)
-    return planned.plan
 
 
 def known_group(

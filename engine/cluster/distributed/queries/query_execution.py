@@ -232,7 +232,7 @@ def run_plan(
     is_over_views = plan.is_bound and not has_rowid
     if planned.reads_here:
         return read_beside(context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views)
-    known = GroupStatistics(context.gateway, sessions, planned.groups)
+    known = GroupStatistics(context, sessions, planned.groups)
     read_by = consistent_snapshots.reading(
         context,
         sessions,
@@ -276,7 +276,7 @@ def _start(
                 planned.plan,
                 parameters,
                 context.collations.has,
-                planned.places(),
+                planned.plan.places(),
                 context.wants_arrow,
                 reads,
                 planned.forms,

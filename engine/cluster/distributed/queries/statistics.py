@@ -7,11 +7,18 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from .... import interruption
 from ....errors import Error
+from ....executor.queries.sampling import Counts, Question, Samples
+from ....executor.remote.group_sessions import is_loss
 from ....gateway.gateway import Gateway
+from ....gateway.shards.binding import view_name
+from ....types import quote_identifier
+from ..connections.fan_out import at_once
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
+    from ....executor.context import Context
     from ....executor.remote.group_sessions import GroupSessions
 
 _KNOWN_S = 30.0
@@ -54,17 +61,21 @@ class KnownSizes:
         return sizes
 
 
-class GroupStatistics:
-    """The sizes of tables for one query. groups: by the places of the planned tables; local tables come last."""
+class GroupStatistics(Samples):
+    """These are the sizes and samples for one query. groups: by the places of the tables; local tables come last."""
 
-    def __init__(self, gateway: Gateway, sessions: GroupSessions, groups: Sequence[str]) -> None:
-        self._gateway = gateway
-        self._known = gateway.shared(KnownSizes)
-        self._version = gateway.catalog.version
+    def __init__(
+        self, context: Context, sessions: GroupSessions, groups: Sequence[str], tables: Sequence[Table] = ()
+    ) -> None:
+        super().__init__(context, tables)
+        self._gateway = context.gateway
+        self._known = self._gateway.shared(KnownSizes)
+        self._version = self._gateway.catalog.version
         self._sessions = sessions
         self._groups = groups
+        self._may_ask = not sessions.changed
 
-    def rows(self, table: Table, shard: int) -> int:
+    def shard_rows(self, table: Table, shard: int) -> int:
         """About how many rows a group has."""
         return self._sizes(table, shard)[0]
 
@@ -81,3 +92,23 @@ class GroupStatistics:
                 known.bytes(here, each) for each in numbers
             )
         return self._known.of(self._sessions, self._groups[place], self._version).get(table.key, (0, 0))
+
+    def _ask(self, table: Table, question: Question) -> list[Counts] | None:
+        if table.placements == (len(self._groups),):
+            return self._ask_gateway([question(0, view_name(table))])
+        lent = self._sessions.lend()  # It is no part of the user's transaction.
+
+        def ask(shard: int) -> Counts:
+            group = self._groups[0 if table.is_reference else table.placements[shard]]
+            name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+            ((seen, found),) = lent.execute(group, question(shard, name), is_harmless=True).fetchall()
+            return int(seen), int(found)
+
+        try:
+            return at_once(ask, range(table.strategy.shard_count))
+        except Error as error:
+            interruption.check()
+            self._may_ask = not is_loss(error)
+            return None
+        finally:
+            self._sessions.give_back(lent)

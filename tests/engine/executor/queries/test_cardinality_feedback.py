@@ -75,15 +75,11 @@ def test_nothing_is_learned_of_some_of_the_groups(session: Session) -> None:
     assert len(session.database.gateway.statistics.estimates) == 0
 
 
-def test_a_join_over_streams_moves_less_at_its_second_run(session: Session) -> None:
+def test_a_join_over_streams_needs_no_feedback_since_it_is_sampled(session: Session) -> None:
     fill(session)
     session.execute("SET duckraft_binding = 'streamed'")
-    sent = []
-    for _ in range(4):
-        assert session.execute(JOIN).fetchall() == []
-        sent.append(session.context.execution.bytes)
-    assert max(sent[1:]) < sent[0] / 100, sent
-    assert any("about 3 rows of u" in line for line in learned(session, JOIN))
+    assert session.execute(JOIN).fetchall() == []
+    assert 0 < session.context.execution.bytes < 1000
 
 
 def test_a_join_over_groups_moves_little_at_its_first_run_since_its_tables_are_sampled(

@@ -8,12 +8,19 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError, QueryCanceledError
-from duckraft.engine.planner.moving import JoinStrategy
+from duckraft.engine.planner.plan import MoveKind
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
+from tests.engine.planner.distributed.estimates import JOINS, favoring
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(params=JOINS)
+def strategy(request):
+    with favoring(request.param):
+        yield request.param
 
 
 @pytest.fixture(autouse=True)
@@ -67,13 +74,9 @@ def test_settings_of_the_session_hold_where_fragments_run(session: Session) -> N
     assert rows(session, query) == [(9,)]
 
 
-@pytest.mark.parametrize(
-    "strategy", [JoinStrategy.BROADCAST, JoinStrategy.REPARTITION, JoinStrategy.REDUCTION]
-)
 def test_nothing_is_left_behind_by_a_statement_that_moved_rows(
-    strategy: JoinStrategy, database: Database, session: Session
+    strategy: MoveKind, database: Database, session: Session
 ) -> None:
-    session.context.allowed_joins = frozenset({strategy})
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k WHERE t.g < 4"
     assert any(fragment.moves() for fragment in session.plan(query).fragments())
     groups = [number % 7 for number in range(0, 1000, 3) if number % 7 < 4]
@@ -97,8 +100,9 @@ def test_a_result_that_is_still_read_keeps_its_rows(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_an_error_on_a_shard_is_the_error_of_the_statement(database: Database, session: Session) -> None:
-    session.context.allowed_joins = frozenset({JoinStrategy.BROADCAST})
+def test_an_error_on_a_shard_is_the_error_of_the_statement(
+    strategy: MoveKind, database: Database, session: Session
+) -> None:
     error = error_of(session, "SELECT sum(CAST('x' || t.k AS INTEGER)) FROM t JOIN u ON u.k = t.k")
     assert isinstance(error, DataError)
     assert "x" in error.message
@@ -136,13 +140,11 @@ def test_cancelling_ends_every_fragment(database: Database, session: Session) ->
     assert rows(session, "SELECT count(*) FROM t") == [(1000,)]
 
 
-@pytest.mark.parametrize("strategy", JoinStrategy)
-def test_a_column_with_a_collation_compares_as_it_should(strategy: JoinStrategy, session: Session) -> None:
+def test_a_column_with_a_collation_compares_as_it_should(strategy: MoveKind, session: Session) -> None:
     session.execute("CREATE TABLE c (k INTEGER, v VARCHAR COLLATE NOCASE) SHARD BY HASH (k) SHARDS 3")
     session.execute("INSERT INTO c VALUES (1, 'A'), (2, 'b'), (3, 'a')")
     session.execute("CREATE TABLE d (k INTEGER, v VARCHAR) SHARD BY HASH (k) SHARDS 2")
     session.execute("INSERT INTO d VALUES (7, 'a'), (8, 'B')")
-    session.context.allowed_joins = frozenset({strategy})
     assert rows(session, "SELECT count(*) FROM c WHERE v = 'a'") == [(2,)]
     assert rows(session, "SELECT count(DISTINCT v) FROM c") == [(2,)]
     assert rows(session, "SELECT count(*) FROM c JOIN d ON c.v = d.v") == [(3,)]
@@ -202,23 +204,22 @@ EQUAL_KEYS = {
 
 
 @pytest.mark.parametrize("kind", EQUAL_KEYS)
-@pytest.mark.parametrize("strategy", JoinStrategy)
-def test_equal_keys_meet_wherever_they_come_from(strategy: JoinStrategy, kind: str, session: Session) -> None:
+def test_equal_keys_meet_wherever_they_come_from(strategy: MoveKind, kind: str, session: Session) -> None:
     left, right, pairs = EQUAL_KEYS[kind]
     session.execute(f"CREATE TABLE one (v {kind}) SHARD BY EVENLY SHARDS 3")
     session.execute(f"CREATE TABLE other (v {kind}) SHARD BY EVENLY SHARDS 2")
     session.execute("SET TimeZone = 'UTC'")
     session.execute(f"INSERT INTO one VALUES {left}")
     session.execute(f"INSERT INTO other VALUES {right}")
-    session.context.allowed_joins = frozenset({strategy})
     assert rows(session, "SELECT count(*) FROM one JOIN other ON one.v = other.v") == [(pairs,)]
     kept = "SELECT count(*) FROM other LEFT JOIN one ON one.v = other.v"
     assert rows(session, kept) == [(right.count("("),)]
 
 
-def test_a_type_that_arrow_changes_is_moved_with_the_parameters_of_its_conditions(session: Session) -> None:
+def test_a_type_that_arrow_changes_is_moved_with_the_parameters_of_its_conditions(
+    strategy: MoveKind, session: Session
+) -> None:
     session.execute("CREATE TABLE x (k INTEGER, v UNION(n INTEGER, s VARCHAR)) SHARD BY EVENLY SHARDS 2")
     session.execute("INSERT INTO x SELECT range, union_value(n := nullif(range, 3)::INTEGER) FROM range(10)")
-    session.context.allowed_joins = frozenset({JoinStrategy.BROADCAST})
     query = "SELECT count(*), count(x.v) FROM t JOIN x ON x.k = t.g WHERE x.k > $1 AND t.k < $2"
     assert rows(session, query, [1, 700]) == [(500, 500)]

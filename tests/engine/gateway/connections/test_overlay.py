@@ -12,7 +12,6 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.gateway.connections.overlay import Overlay
-from duckraft.engine.planner.moving import JoinStrategy
 from duckraft.engine.planner.plan import Plan
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
@@ -182,10 +181,8 @@ def test_own_rows_are_seen(tiers: frozenset[Tier] | None, session: Session) -> N
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.quick
-@pytest.mark.parametrize("strategy", JoinStrategy)
-def test_own_rows_are_seen_where_rows_move(strategy: JoinStrategy, session: Session) -> None:
+def test_own_rows_are_seen_by_joins_of_streamed_shards(session: Session) -> None:
     session.context.binding = "streamed"
-    session.context.allowed_joins = frozenset({strategy})
     asked = [QUERIES[name] for name in ("a join across shards", "an aggregate of that", "a self-join")]
     check(session, CHANGES, asked)
 

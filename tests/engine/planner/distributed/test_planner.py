@@ -7,14 +7,15 @@ from unittest.mock import patch
 
 import pytest
 
-from duckraft.engine.cluster.distributed.queries.sampling import Samples
 from duckraft.engine.errors import Error
+from duckraft.engine.executor.queries.sampling import Samples
 from duckraft.engine.planner.plan import MoveKind
 from duckraft.engine.storage.buffered import RowBuffer
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
 from tests.engine.planner.distributed import statements
-from tests.engine.planner.distributed.checking import check, estimated, misestimated
+from tests.engine.planner.distributed.checking import check
+from tests.engine.planner.distributed.estimates import estimated, misestimated
 
 pytestmark = pytest.mark.slow
 

@@ -9,12 +9,13 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.cluster.distributed.queries import planning
-from duckraft.engine.cluster.distributed.queries.binding import Binding
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.queries import memory, memory_estimate
+from duckraft.engine.executor.queries.planner_environment import SessionEnvironment
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from tests.engine.cluster.distributed.both import Both, opened
-from tests.engine.planner.distributed.checking import analyzed, check, misestimated
+from tests.engine.planner.distributed.checking import analyzed, check
+from tests.engine.planner.distributed.estimates import misestimated
 
 ROWS = 5000
 FEW_BYTES = 2000
@@ -66,7 +67,7 @@ def test_postgresqls_dialect_is_pushed_down(events: Both) -> None:
 
 def test_the_fallback_moves_only_the_columns_and_rows_that_are_used(events: Both) -> None:
     sql = "WITH few AS (SELECT id FROM events WHERE lower(kind) = 'k7') SELECT median(id) FROM few"
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         events.check(sql)
         assert not events.session.context.execution.plan.is_bound
         assert analyzed(events, sql)["bytes"] < FEW_BYTES
@@ -74,7 +75,7 @@ def test_the_fallback_moves_only_the_columns_and_rows_that_are_used(events: Both
 
 def test_the_fallback_pushes_down_filters_that_sqlglot_would_rewrite(events: Both) -> None:
     events.change("UPDATE events SET payload = json_object('a.b', id, 'a', {'b': [id % 99]})")
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         for condition in (
             "payload ->> 'a.b' = '7'",
             "id > 3 AND (payload -> 'a' -> 'b' ->> 0) = '7' AND id ** 2 BETWEEN 1 AND 90000 -- note",
@@ -93,7 +94,7 @@ def test_a_filter_of_the_fallback_does_not_fail_for_rows_that_the_query_excludes
         "SELECT count(*) FROM events WHERE id IN (SELECT 7) AND kind = 'K7' AND CAST(kind[2:] AS INTEGER) = 7"
     )
     events.change("INSERT INTO events (id, kind) VALUES (-1, 'no number')")
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         events.check(sql)
         events.check(sql.replace("kind[2:]", "substr(kind, 2)"))
 
@@ -116,7 +117,7 @@ def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, i
     if isolation:
         events.session.execute(f"BEGIN ISOLATION LEVEL {isolation}")
     events.change("DELETE FROM events WHERE id = 2")
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         for sql in (
             "FROM below(4)",
             "SELECT latest()",
@@ -129,7 +130,7 @@ def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, i
         assert events.session.execute("FROM below(5000), range(100)").fetchone()
     check(events, "SELECT count(*) FROM events")
     with (
-        patch.object(Binding, "export", side_effect=UnsupportedError("no plan")),
+        patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")),
         pytest.raises(Error, match="convert"),
     ):
         events.session.execute("SELECT b::INTEGER FROM renamed").fetchall()
@@ -154,7 +155,7 @@ def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(events:
     define(events, "CREATE TEMP VIEW sevens AS FROM events WHERE kind = 'K7'")
     define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
     define(events, "CREATE MACRO latest(k) AS (SELECT max(e.id) FROM events AS e WHERE e.kind = k)")
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         events.check(sql)
         assert analyzed(events, sql)["bytes"] < FEW_BYTES
 
@@ -163,7 +164,7 @@ def test_the_fallback_keeps_what_is_used_without_being_named(events: Both) -> No
     define(events, "CREATE VIEW few AS FROM events WHERE id < 3")
     define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
     define(events, "CREATE MACRO longest(c) AS TABLE SELECT max(length(c)) AS n FROM events")
-    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+    with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
         for sql in (
             "SELECT few FROM few",
             "SELECT to_json(x) FROM (FROM few) AS x",
@@ -191,7 +192,7 @@ def test_a_view_reads_its_own_table_whatever_hides_the_name(events: Both, is_exp
     with (
         nullcontext()
         if is_exported
-        else patch.object(Binding, "export", side_effect=UnsupportedError("no plan"))
+        else patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan"))
     ):
         events.check("FROM s.total")
         events.check("WITH events AS (SELECT 1 AS id) FROM total")

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.cluster.distributed.queries import sampling
 from duckraft.engine.errors import DataError, IntegrityError, QueryCanceledError
+from duckraft.engine.executor.queries import sampling
 from duckraft.engine.planner.tier import Tier
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill

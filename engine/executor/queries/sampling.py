@@ -1,4 +1,4 @@
-"""Selectivities and distinct counts for the distributed planner, measured on samples at the groups.
+"""Selectivities and distinct counts for the exchange stage are measured on samples of the shards.
 
 Promises: a question is asked once for each version and size class of a table. One that fails, or that would have to
 wait for the session's own transaction, has no answer; it never fails the query.
@@ -6,36 +6,33 @@ wait for the session's own transaction, has no answer; it never fails the query.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from .... import interruption
-from ....cache import BoundedCache
-from ....errors import Error
-from ....executor.remote.group_sessions import GroupSessions, is_loss
-from ....gateway.gateway import Gateway
-from ....gateway.shards.binding import view_name
-from ....types import quote_identifier
-from ..connections.fan_out import at_once
-from .statistics import GroupStatistics
+from ...cache import BoundedCache
+from ...gateway.gateway import Gateway
+from ...gateway.shards.names import shard_table
+from ...types import quote_identifier
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
-    from ....executor.context import Context
+    from ...catalog.model import Table
+    from ..context import Context
 
 _CAPACITY = 8192
 _WORTH_SAMPLING_ROWS = 10_000
 """If no table of a query is larger, any plan is faster than asking for a better one."""
 _SELECTIVITY_ROWS = 200_000
 _DISTINCT_ROWS = 2_000_000
-"""The rows of a table that a group looks at. Distinct values are hard to tell from few."""
+"""The rows of a table that a shard looks at. Distinct values are hard to tell from few."""
 
 Counts = tuple[int, int]
 """The rows that a shard has looked at, and what it has counted among them."""
+Question = Callable[[int, str], str]
+"""It returns the query that counts in a shard, given its number and the name of the table there."""
 
 
 def _answers(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
-    """A database caches what its groups have counted."""
+    """A database caches what its shards have counted."""
     return BoundedCache(_CAPACITY)
 
 
@@ -45,16 +42,15 @@ class Samples:
     is_complete: whether no question was left out that could be asked another time.
     """
 
-    def __init__(
-        self, context: Context, sessions: GroupSessions, groups: Sequence[str], tables: Sequence[Table]
-    ) -> None:
+    def __init__(self, context: Context, tables: Sequence[Table]) -> None:
         self._context = context
-        self._sessions = sessions
-        self._groups = groups
         self._tables = tables
-        self._sizes = GroupStatistics(context.gateway, sessions, groups)
-        self._may_ask = not sessions.changed
+        self._may_ask = True
         self.is_complete = True
+
+    def shard_rows(self, table: Table, shard: int) -> int:
+        """Return the estimated number of rows in one shard of a table."""
+        return self._context.gateway.statistics.rows(table, shard)
 
     def size_classes(self) -> tuple[int, ...]:
         """Numbers that change when a table has grown or shrunk enough to deserve other plans."""
@@ -62,7 +58,7 @@ class Samples:
 
     def rows(self, table: Table) -> int:
         """As `Statistics.rows`."""
-        return sum(self._sizes.rows(table, shard) for shard in range(table.strategy.shard_count))
+        return sum(self.shard_rows(table, shard) for shard in range(table.strategy.shard_count))
 
     def selectivity(self, table: Table, condition: str) -> float | None:
         """As `Statistics.selectivity`."""
@@ -70,7 +66,7 @@ class Samples:
         if counts is None:
             return None
         shares = ((found + 0.5) / (seen + 0.5) for seen, found in counts)
-        kept = sum(share * self._sizes.rows(table, shard) for shard, share in enumerate(shares))
+        kept = sum(share * self.shard_rows(table, shard) for shard, share in enumerate(shares))
         return kept / max(1, self.rows(table))
 
     def distinct(self, table: Table, expressions: Sequence[str], condition: str) -> float | None:
@@ -82,7 +78,7 @@ class Samples:
         # Values that repeat often have all been seen, at every shard. Of the others there are more with each row.
         are_rare = any(found * 50 > seen for seen, found in counts)
         each = [
-            found * max(1.0, self._sizes.rows(table, shard) / max(1, seen)) if are_rare else found
+            found * max(1.0, self.shard_rows(table, shard) / max(1, seen)) if are_rare else found
             for shard, (seen, found) in enumerate(counts)
         ]
         has_key = bool(table.shard_key) and set(expressions) >= set(map(quote_identifier, table.shard_key))
@@ -96,38 +92,35 @@ class Samples:
         """An aggregate over a sample of each shard."""
         if max(map(self.rows, (table, *self._tables))) < _WORTH_SAMPLING_ROWS:
             return None
+
+        def question(shard: int, name: str) -> str:
+            percent = 100 * most_rows / max(1, self.shard_rows(table, shard))
+            sample = f" TABLESAMPLE {percent:.6f}% (system, 1)" if percent < 50 else ""
+            return f"SELECT system.main.count(*), system.main.{measure} FROM {name}{sample}"
+
         answers = self._context.gateway.shared(_answers)
-        key = table.key, table.version, table.layout, self.rows(table).bit_length(), measure
+        key = (
+            table.key,
+            table.version,
+            table.layout,
+            table.strategy.shard_count,
+            self.rows(table).bit_length(),
+            measure,
+        )
         is_known, counts = key in answers, answers.get(key)
         if not is_known and self._may_ask:
-            counts = self._ask(table, measure, most_rows)
+            counts = self._ask(table, question)
             if self._may_ask:
                 answers[key] = counts
         self.is_complete &= is_known or self._may_ask
         return counts
 
-    def _ask(self, table: Table, measure: str, most_rows: int) -> list[Counts] | None:
-        def question(shard: int, name: str) -> str:
-            percent = 100 * most_rows / max(1, self._sizes.rows(table, shard))
-            sample = f" TABLESAMPLE {percent:.6f}% (system, 1)" if percent < 50 else ""
-            return f"SELECT system.main.count(*), system.main.{measure} FROM {name}{sample}"
+    def _ask(self, table: Table, question: Question) -> list[Counts] | None:
+        """Put a question to each shard of a table."""
+        return self._ask_gateway(
+            question(shard, shard_table(table, shard)) for shard in range(table.strategy.shard_count)
+        )
 
-        if table.placements == (len(self._groups),):
-            row = self._context.binder.counts(question(0, view_name(table)))
-            return None if row is None else [(row[0], row[1])]
-        lent = self._sessions.lend()  # It is no part of the user's transaction.
-
-        def ask(shard: int) -> Counts:
-            group = self._groups[0 if table.is_reference else table.placements[shard]]
-            name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
-            ((seen, found),) = lent.execute(group, question(shard, name), is_harmless=True).fetchall()
-            return int(seen), int(found)
-
-        try:
-            return at_once(ask, range(table.strategy.shard_count))
-        except Error as error:
-            interruption.check()
-            self._may_ask = not is_loss(error)
-            return None
-        finally:
-            self._sessions.give_back(lent)
+    def _ask_gateway(self, queries: Iterable[str]) -> list[Counts] | None:
+        rows = list(map(self._context.binder.counts, queries))
+        return None if None in rows else [(row[0], row[1]) for row in rows if row]

@@ -1,4 +1,4 @@
-"""Has the session's DuckDB bind a query on distributed tables, and answers the planner's questions about it.
+"""The session's DuckDB binds a query for the exchange stage, and answers the planner's questions about it.
 
 The session's own connection binds it, since only that knows its temporary tables, macros and settings.
 """
@@ -6,28 +6,30 @@ The session's own connection binds it, since only that knows its temporary table
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from ....cache import BoundedCache
-from ....catalog.model import Catalog, Table
-from ....errors import Error, QueryCanceledError
-from ....executor.context import Context
-from ....gateway.connections.reach import sayer
-from ....gateway.gateway import Gateway
-from ....gateway.shards import stub_tables
-from ....gateway.shards.binding import view_name
-from ....gateway.shards.names import shard_of_database
-from ....parser.collations import collations_in
-from ....parser.pivots import most_columns
-from ....planner.binder import Function
-from ....planner.distributed.environment import BoundTable
-from ....planner.distributed.expression_reader import CLOCKS
-from ....planner.distributed.operators import UnsupportedError
-from ....storage import duck
-from ....types import Parameters, quote_string
-from ..names.named_tables import texts_reached
+from ...cache import BoundedCache
+from ...catalog.model import Catalog, Table
+from ...errors import Error, QueryCanceledError
+from ...gateway.connections.reach import reached, sayer
+from ...gateway.gateway import Gateway
+from ...gateway.shards import stub_tables
+from ...gateway.shards.binding import view_name
+from ...gateway.shards.names import shard_of_database
+from ...parser.collations import collations_in
+from ...parser.isolation import Isolation
+from ...parser.pivots import most_columns
+from ...planner.binder import Function
+from ...planner.distributed.environment import BoundTable, Exchanges
+from ...planner.distributed.expression_reader import CLOCKS
+from ...planner.distributed.operators import UnsupportedError
+from ...planner.plan import Plan
+from ...storage import duck
+from ...types import Parameters, quote_string
+from ..context import Context
+from .sampling import Samples
 
 _MOST_TYPES = 4096
 _MOST_PIVOT_COLUMNS = 64
@@ -45,10 +47,14 @@ def _known_types(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
     return BoundedCache(_MOST_TYPES)
 
 
-class Binding:
-    """The planner's `Environment` for one statement. catalog: with the places of the tables as their shards."""
+class SessionEnvironment:
+    """The planner's `Environment` for one statement.
 
-    def __init__(self, context: Context, catalog: Catalog, group_count: int) -> None:
+    catalog: with the places of the tables as their shards. texts: those of the query and of its views and macros.
+    """
+
+    def __init__(self, context: Context, catalog: Catalog, group_count: int, texts: Iterable[str]) -> None:
+        self._texts = texts
         self._context = context
         self._catalog = catalog
         self._literals: dict[str, tuple[str, str]] = {}
@@ -56,7 +62,7 @@ class Binding:
 
     def export(self, sql: str, parameters: Parameters) -> str:
         """The bound plan of a query as SQL. Raises UnsupportedError, also for a query with a mistake."""
-        if max(map(most_columns, texts_reached(self._context, sql))) > _MOST_PIVOT_COLUMNS:
+        if max(map(most_columns, self._texts)) > _MOST_PIVOT_COLUMNS:
             raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
         with self._asking() as connection:
             ((was_enabled,),) = duck.rows(
@@ -140,6 +146,31 @@ class Binding:
             raise
         except Error as error:
             raise UnsupportedError(f"DuckDB does not export its plan: {error.message}") from None
+
+
+def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchanges | None:
+    """Return what lets a query move rows between local shards, or None if it has to gather them."""
+    gateway, transaction = context.gateway, context.connections.transactions.explicit
+    is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
+    if is_repeatable or context.connections.snapshots.is_held:
+        return None  # An error in the plan would end the snapshot.
+    if context.has_own_macros or gateway.calls_macro(sql):
+        return None
+    shards = set(gateway.transactions.stores)
+
+    def accepts(plan: Plan) -> bool:
+        moves = plan.moves()
+        if not moves or plan.reads_more or not plan.places() <= shards:
+            return False
+        # Each replica computes the rows of a move itself, so every level of moves multiplies the work by the shards.
+        is_deep = any(inner.source.moves() for move in moves for inner in move.source.moves())
+        return not on_replicas or (not is_deep and all(move.is_repeatable for move in moves))
+
+    catalog = gateway.catalog
+    environment = SessionEnvironment(context, catalog, max(shards) + 1, [sql])
+    return Exchanges(
+        environment, Samples(context, reached(sql, catalog, catalog.ready_tables())), accepts=accepts
+    )
 
 
 def binds_the_same(context: Context, sql: str) -> bool:
