@@ -17,13 +17,30 @@ _T = TypeVar("_T")
 _PAUSE_S = 0.02
 
 
+class Retry:
+    """This holds the deadline of one loop. A loop that does work between its attempts uses it directly."""
+
+    def __init__(self, timeout_s: float | None, pause_s: float = _PAUSE_S) -> None:
+        self._ends_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
+        self._pause_s = pause_s
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the time is up."""
+        return time.monotonic() >= self._ends_s
+
+    def pause(self) -> None:
+        """Wait before the next attempt. Raises QueryCanceledError."""
+        time.sleep(self._pause_s)
+        interruption.check()
+
+
 def attempts(timeout_s: float | None, pause_s: float = _PAUSE_S) -> Iterator[bool]:
     """Yield at once, and again after each pause until the time is up. Raises QueryCanceledError."""
-    ends_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
+    retry = Retry(timeout_s, pause_s)
     yield True
-    while time.monotonic() < ends_s:
-        time.sleep(pause_s)
-        interruption.check()
+    while not retry.is_over:
+        retry.pause()
         yield True
 
 
@@ -39,11 +56,11 @@ def retried(
     pause_s: float = _PAUSE_S,
 ) -> _T:
     """Return the first result of a call. This raises an error that is not transient, or the last when time is up."""
-    turns = attempts(timeout_s, pause_s)
-    next(turns)
+    retry = Retry(timeout_s, pause_s)
     while True:
         try:
             return call()
         except Error as error:
-            if not (is_transient(error) and next(turns, False)):
+            if not is_transient(error) or retry.is_over:
                 raise
+        retry.pause()

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from . import forking, interruption
 from .access.masking import masked
@@ -53,10 +53,12 @@ from .types import Parameters, quote_string
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .commands.describe import Described
-    from .database import Database
+    from .catalog.model import Catalog
+    from .commands.describe import Described, Descriptions
     from .dispatch.name_resolution.resolver import Resolver
+    from .gateway.gateway import Gateway
     from .parser.search_path import SearchPath
+    from .planner.cache import PlanCache
     from .planner.plan import Plan
     from .postgres.dialect.translation import Translation
     from .transactions.transaction import Transaction
@@ -79,6 +81,19 @@ def _subscribe(context: Context, statement: Statement, parameters: Parameters) -
     return subscribe(context, statement, parameters)
 
 
+class SharedState(Protocol):
+    """This is what sessions use of their `Database`."""
+
+    gateway: Gateway
+
+    @property
+    def catalog(self) -> Catalog: ...
+    @property
+    def plans(self) -> PlanCache: ...
+    @property
+    def descriptions(self) -> Descriptions: ...
+
+
 class Session(DeprecatedLookups):
     """Made by `Database.session()`; used by one thread at a time, but for `cancel`.
 
@@ -86,7 +101,7 @@ class Session(DeprecatedLookups):
     tests set there which ways a query may be run.
     """
 
-    def __init__(self, database: Database, name: str = "", client: Client | None = None) -> None:
+    def __init__(self, database: SharedState, name: str = "", client: Client | None = None) -> None:
         self.database = database
         self.name = name
         client = client if client is not None else Client()

@@ -13,7 +13,6 @@ from __future__ import annotations
 import logging
 import shutil
 import threading
-import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -25,6 +24,7 @@ from duckraft.engine.admin import console
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.services.databases import MAIN, Permit
+from duckraft.engine.retry import Retry
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 
 if TYPE_CHECKING:
@@ -205,18 +205,18 @@ class Databases:
         served = self._open.get(name.lower())
         if served is None:
             return
-        end = time.monotonic() + LEAVING_S
+        retry = Retry(LEAVING_S, _LOOK_S)
         for connection in self._clients(served) if force else ():
             connection.hang_up()
         while count := max(len(self._clients(served)), _sessions_of_clients(served)):
-            if time.monotonic() > end:
+            if retry.is_over:
                 raise OperationalError(
                     f'database "{name}" is being accessed by other users',
                     sqlstate="55006",
                     detail=f"Connected clients: {count}.",
                     hint="Close their connections, or use DROP DATABASE … WITH (FORCE).",
                 )
-            time.sleep(_LOOK_S)
+            retry.pause()
         del self._open[name.lower()]
         served.close()
 

@@ -28,7 +28,7 @@ from duckraft.engine.cluster.distributed.connections.load_stream import LoadStre
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.executor import fencing
 from duckraft.engine.executor.remote.failover_wait import refusal
-from duckraft.engine.executor.remote.primary_session import transaction_lost
+from duckraft.engine.executor.remote.session import primary_changed
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import Always, WantsArrow, exactly
 from duckraft.engine.gateway.results.result import Result
@@ -339,7 +339,7 @@ class NodeConnection(LinesConnection):
 
     def _begin_load(self, sql: str, parameters: Parameters) -> Result:
         if self._sent is None:
-            raise transaction_lost()
+            raise primary_changed()
         session = self.session
         fencing.check(session.context, Statement(sql))
         self._load = LoadStream(
@@ -349,7 +349,7 @@ class NodeConnection(LinesConnection):
 
     def _running_load(self) -> LoadStream:
         if self._load is None:
-            raise transaction_lost()
+            raise primary_changed()
         return self._load
 
     def _end_load(self) -> Result:
@@ -404,7 +404,7 @@ class NodeConnection(LinesConnection):
             self._session = adopted
             session.close()
         else:
-            raise transaction_lost()
+            raise primary_changed()
 
     def _withdraw(self) -> None:
         self._offers.withdraw(self._offer)

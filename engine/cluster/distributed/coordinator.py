@@ -23,7 +23,7 @@ from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.remote.failover_wait import refusal
 from ...executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
-from ...executor.remote.primary_session import unknown_outcome
+from ...executor.remote.session import unknown_outcome
 from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
 from ...gateway.connections.table_locks import CONCURRENT_DDL

@@ -64,16 +64,15 @@ def sources_of(context: Context, sql: str) -> list[Source]:
 @contextmanager
 def carried(context: Context, cluster: Cluster, sources: list[Source]) -> Iterator[None]:
     """While the block runs, the primary has these rows. Raises errors.Error."""
-    left = context.at_primary.left
     execute = partial(context.at_primary.execute, context, cluster, is_harmless=True)
-    if left:
+    if left := context.at_primary.left:
         _drop(execute, left)
     try:
         for source in sources:
             _carry(context, cluster, execute, source)
         yield
     finally:
-        if left:
+        if left := context.at_primary.left:
             with suppress(Error):  # A transaction that has failed takes nothing but its end.
                 _drop(execute, left)
 
@@ -115,6 +114,7 @@ def _carry(context: Context, cluster: Cluster, execute: Execute, source: Source)
     collations = {} if source.name == HANDED_IN else collations_of(context, source.query, None)
     collated = {quote_identifier(name): f" COLLATE {collation}" for name, collation in collations.items()}
     listed = ", ".join(f"{column} {kind}{collated.get(column, '')}" for column, kind in columns)
+    at_primary.open(context, cluster)
     at_primary.left.add(source.name)
     execute(f"CREATE OR REPLACE TEMP TABLE {table} ({listed})").close()
     if count:

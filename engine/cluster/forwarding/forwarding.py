@@ -29,7 +29,7 @@ from ...executor.context import Context, Handler
 from ...executor.dml.uploaded_rows import handed_in
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
-from ...executor.remote.primary_session import transaction_lost
+from ...executor.remote.session import primary_changed
 from ...gateway.participants.markers import HANDOVER, REQUEST
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
@@ -160,7 +160,7 @@ def _attempt(
         is_as_before = own.explicit is transaction and transaction.state is State.ACTIVE
         if is_as_before and not transaction.has_written:
             raise
-        raise transaction_lost() from None
+        raise primary_changed() from None
 
 
 def _read_for_other(
@@ -182,7 +182,7 @@ def _run_on_primary(
         context.at_primary.check()
     if statement.written == REQUEST and not is_alone and not cluster.is_primary_still(TURN_S):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
-        raise transaction_lost()
+        raise primary_changed()
     if _READS_NOTHING.match(statement.written) is None:
         context.reads.wait(cluster)
     elif statement.kind is StatementKind.TRANSACTION:
@@ -217,7 +217,7 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
         and not cluster.is_primary_still(TURN_S)
     ):
         own.roll_back()
-        raise transaction_lost()
+        raise primary_changed()
 
 
 def _run_on_replica(
@@ -435,7 +435,7 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
     try:
         if at_primary.transaction is not transaction:
             if own.shared.binds(transaction):
-                raise transaction_lost()  # It was begun while this node was the primary.
+                raise primary_changed()  # It was begun while this node was the primary.
             # It has only read, and on this node: the primary prepares another one like it.
             own.roll_back()
             twin = own.begin(transaction.isolation, read_only=transaction.read_only)

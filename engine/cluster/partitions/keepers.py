@@ -20,8 +20,8 @@ from ... import interruption
 from ...errors import Error, QueryCanceledError
 from ...executor.remote.failover_wait import is_refusal
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
-from ...executor.remote.primary_session import labelled
 from ...executor.remote.repeated_settings import settings, statement
+from ...executor.remote.session import labelled
 from ...lazy import dataclass
 from ...parser.partitions import Verb, statement_of
 from ...transactions.distributed.steps import HOME

@@ -9,24 +9,24 @@ Leaves to others: what is sent there, and the commit of what several groups have
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from ... import interruption
-from ...errors import Error, InternalError, NotSupportedError, OperationalError, SerializationError
+from ...errors import Error, InternalError, NotSupportedError, OperationalError
 from ...gateway.participants.markers import OVER_VIEWS, PLANNED, marked
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
+from ...retry import Retry
 from ...storage.rows import HANDED_IN
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
 from .. import fencing
 from ..queries.fragment_schemas import KnownForms
 from .failover_wait import TURN_S, held, is_refusal
-from .primary_session import labelled, unknown_outcome
 from .repeated_settings import Setting, settings, statement
+from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 from .stale_plans import ConfirmedVersions, PlannedTables, confirm
 
 if TYPE_CHECKING:
@@ -37,10 +37,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_UNKNOWN: Setting = ("", None)
 _READ_ONLY = "default_transaction_read_only"
 """Enforced by the coordinator alone, which knows whether BEGIN READ WRITE has overridden it."""
-_PAUSE_S = 0.02
 _TIMEOUT_S = 10.0
 """How long a statement waits for a group that cannot be reached, as in a failover."""
 
@@ -60,6 +58,8 @@ class GroupSessions:
         self._context = context
         self._groups = groups
         self._node = node
+        self._fence = fencing.SETTING if node is None else fencing.SWITCHES
+        """This setting has a group refuse what this node has planned by outdated definitions."""
         self._hold_markers = ""
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
@@ -72,8 +72,7 @@ class GroupSessions:
         """The transaction that this session coordinates although its client is connected to another node."""
         self.forms = KnownForms()
         self.own_settings: dict[str, Setting] = {}
-        self._sessions: dict[str, PrimarySession] = {}
-        self._told: dict[str, dict[str, Setting]] = {}
+        self._sessions: dict[str, RemoteSession] = {}
         self._told_within: set[str] = set()
         """The groups that have got their version in the open transaction, whose end may take it back."""
         self._adopted: set[str] = set()
@@ -84,8 +83,6 @@ class GroupSessions:
         self._is_closed = False
         self._using_gateway = threading.Lock()
         """Several groups may be opened at once, and a variable is read from the session's one connection."""
-        self._left: dict[str, list[str]] = {}
-        """Temporary tables that are to go when the transaction has ended."""
         self._spare: list[GroupSessions] = []
         """For results that are still read while the next statement runs."""
 
@@ -103,89 +100,70 @@ class GroupSessions:
         )
 
     def open(self, group: str) -> PrimarySession:
-        """The session on a group's database, with the settings of this one. Raises errors.Error."""
-        ends_s = time.monotonic() + _TIMEOUT_S
+        """Return the session on a group's database, with the settings of this one. Raises errors.Error."""
+        retry = Retry(_TIMEOUT_S)
         while True:
-            session = self._connected(group)
+            remote = self._connected(group)
             try:
                 if group != HOME:  # It reads no tables, and needs no settings.
-                    self._tell(group, session)
+                    self._configure(group, remote)
             except OperationalError as error:
-                if not (is_refusal(error) or session.closed) or self._node or time.monotonic() > ends_s:
+                if not (is_refusal(error) or remote.connection.closed) or self._node or retry.is_over:
                     raise
-                self._give_way(session)
+                remote.connection.close()  # If it was in a transaction, the next attempt reports that as lost.
+                retry.pause()
             else:
-                return session
+                return remote.connection
 
-    def _give_way(self, session: PrimarySession) -> None:
-        """Its node is the primary no more. If it was in a transaction, `open` tells that this is lost."""
-        session.close()
-        interruption.check()
-        time.sleep(_PAUSE_S)
-
-    def _connected(self, group: str) -> PrimarySession:
-        session = self._sessions.get(group)
-        if session is not None and group in self._adopted and group not in self._begun:
-            self._adopted.remove(group)
-            session.close()
-        if session is not None and session.closed:
+    def _connected(self, group: str) -> RemoteSession:
+        if (remote := self._sessions.get(group)) is not None:
+            if group in self._adopted and group not in self._begun:
+                self._adopted.remove(group)
+                remote.connection.close()
+            if not remote.connection.closed:
+                return remote
             if group in self._begun:
                 raise primary_changed(
                     group
-                )  # Each time, until it is ended: somebody may have passed over the first error.
-            session = None
+                )  # Each time until it ends, since the first error may have been ignored.
+        client = labelled(self._context, self._context.client)
         if group == HOME:
-            session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
-            return session
-        if session is None:
-            client = labelled(self._context, self._context.client)
-            session = self._sessions[group] = (
-                self._groups.open_session(group, client, _TIMEOUT_S)
-                if self._node is None
-                else self._groups.open_reader(group, self._node, client)
-            )
-            self._told[group] = {}
-        return session
+            connection = open_beside(self._context, _TIMEOUT_S)
+        elif self._node is None:
+            connection = self._groups.open_session(group, client, _TIMEOUT_S)
+        else:
+            connection = self._groups.open_reader(group, self._node, client)
+        remote = self._sessions[group] = RemoteSession(connection)
+        return remote
 
-    def _tell(self, group: str, session: PrimarySession) -> None:
+    def _configure(self, group: str, remote: RemoteSession) -> None:
         if self._node is None:
             self.used_last[group] = None
-        told = self._told[group]
-        for name, setting in (settings(self._context) | self.own_settings).items():
-            if name != _READ_ONLY and told.get(name) != setting:
-                with self._using_gateway:
-                    sql = statement(self._context, name, setting)
-                session.execute(sql).close()
-                told[name] = setting
+        wanted = settings(self._context) | self.own_settings
+        wanted.pop(_READ_ONLY, None)
+        remote.configure(wanted, self._setting_sql)
         self.planned.check_if_moved()
-        if self._node is None and (self.planned.tables or fencing.SETTING in told):
-            self._tell_version(group, session)
-        elif self.planned.tables:
-            self._tell_switches(group, session)
+        if self.planned.tables or (self._node is None and self._fence in remote.settings):
+            setting = (f"SET {self._fence} = {self._fence_value(group)}", None)
+            if remote.settings.get(self._fence) != setting:
+                self.planned.check()  # The node may have caught up since the statement was planned.
+                remote.configure({self._fence: setting}, self._setting_sql)
+                if group in self._begun:
+                    self._told_within.add(group)
         self._context.connections.on_interrupt.add(self.stop)
 
-    def _tell_version(self, group: str, session: PrimarySession) -> None:
-        """Have a group refuse what this node may have planned by old definitions. Raises errors.Error."""
-        version = self._context.gateway.shared(ConfirmedVersions).get(group, 0)
-        setting, told = (f"SET {fencing.SETTING} = {version}", None), self._told[group]
-        if told.get(fencing.SETTING) != setting:
-            self.planned.check()  # The node may have caught up since the statement was planned.
-            session.execute(setting[0]).close()
-            told[fencing.SETTING] = setting
-            if group in self._begun:
-                self._told_within.add(group)
+    def _setting_sql(self, name: str, setting: Setting) -> str:
+        with self._using_gateway:
+            return statement(self._context, name, setting)
 
-    def _tell_switches(self, group: str, session: PrimarySession) -> None:
-        """Have a replica refuse while it has the rows elsewhere than this node thinks. Raises errors.Error."""
-        catalog = self._context.gateway.catalog
+    def _fence_value(self, group: str) -> str:
+        """Return the catalog version that a primary must have, or the layouts that a replica may have."""
+        gateway = self._context.gateway
+        if self._node is None:
+            return str(gateway.shared(ConfirmedVersions).get(group, 0))
+        catalog = gateway.catalog
         first = max((one.table.layout for one in catalog.grouped.values() if group in one.groups), default=0)
-        setting = (f"SET {fencing.SWITCHES} = '{first}-{catalog.resharding.layout}'", None)
-        if self._told[group].get(fencing.SWITCHES) != setting:
-            self.planned.check()
-            session.execute(setting[0]).close()
-            self._told[group][fencing.SWITCHES] = setting
-            if group in self._begun:
-                self._told_within.add(group)
+        return f"'{first}-{catalog.resharding.layout}'"
 
     def open_group(self, group: str) -> GroupSession:
         """As `open`, for a group other than HOME."""
@@ -220,9 +198,9 @@ class GroupSessions:
             rows = self.execute(group, sql, is_harmless=True).fetchall()
         except BaseException:
             # It may have failed or been cancelled after it had begun one, which later statements would run in.
-            session = self._sessions.get(group)
-            if session is not None and session.in_transaction:
-                session.close()
+            remote = self._sessions.get(group)
+            if remote is not None and remote.connection.in_transaction:
+                remote.connection.close()
             raise
         self._begun.add(group)
         return rows
@@ -248,7 +226,8 @@ class GroupSessions:
         """Continue another node's transaction in a group. Raises errors.Error."""
         self.exchanging(group).adopt(secret)
         self._begun.add(group)
-        self._told[group] = {fencing.SETTING: _UNKNOWN}
+        self._sessions[group].settings.clear()
+        self._sessions[group].forget(self._fence)
         self._adopted.add(group)
 
     def lend(self, *, is_over_views: bool = False) -> GroupSessions:
@@ -293,7 +272,7 @@ class GroupSessions:
 
     def end_load(self, group: str) -> int:
         """As `GroupSession.end_load`. Not by `open`, whose statements would abort the load."""
-        session = cast("GroupSession", self._sessions[group])
+        session = cast("GroupSession", self._sessions[group].connection)
         try:
             return session.end_load()
         except OperationalError as error:
@@ -304,7 +283,7 @@ class GroupSessions:
         self, group: str, call: Callable[[GroupSession], T], *, is_harmless: bool = False, reads_rows: bool
     ) -> T:
         """reads_rows: whether it needs rows that were handed in, which another session would not have."""
-        ends_s = time.monotonic() + _TIMEOUT_S
+        retry = Retry(_TIMEOUT_S)
         while True:
             session = self.open_group(group)
             try:
@@ -312,13 +291,14 @@ class GroupSessions:
             except OperationalError as error:
                 if (version := fencing.version_told(error)) is not None:
                     confirm(self._context, group, version)
-                    self._told[group][fencing.SETTING] = _UNKNOWN
-                    if time.monotonic() < ends_s:
+                    self._sessions[group].forget(self._fence)
+                    if not retry.is_over:
                         continue
                 was_lost = self._check_loss(group, session, error, is_harmless=is_harmless)
-                if not (is_refusal(error) or was_lost) or reads_rows or time.monotonic() > ends_s:
+                if not (is_refusal(error) or was_lost) or reads_rows or retry.is_over:
                     raise
-            self._give_way(session)
+            session.close()
+            retry.pause()
 
     def _check_loss(self, group: str, session: PrimarySession, error: Error, *, is_harmless: bool) -> bool:
         """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
@@ -336,10 +316,9 @@ class GroupSessions:
         self.still.discard(group)
         if group in self._told_within:
             self._told_within.discard(group)
-            self._told[group][fencing.SETTING if self._node is None else fencing.SWITCHES] = _UNKNOWN
-        session = self._sessions[group]
+            self._sessions[group].forget(self._fence)
+        session = self._sessions[group].connection
         if session.closed:
-            self._left.pop(group, None)
             raise primary_changed(group)
         try:
             result = session.execute(sql)
@@ -352,10 +331,10 @@ class GroupSessions:
             if isinstance(error, Error) and error.sqlstate == "08006":
                 raise unknown_outcome(error, "08007") from None
             raise
-        self._drop(group, self._left.pop(group, ()))
+        self._sessions[group].drop_temporary_tables()
         if (
             result.tag == "ROLLBACK" != sql
-        ):  # So ends one that has failed, by COMMIT and PREPARE TRANSACTION, too.
+        ):  # COMMIT and PREPARE TRANSACTION also end a failed transaction so.
             raise OperationalError(
                 f"transaction failed in replication group {quote_identifier(group)} and was rolled back",
                 sqlstate="40000",
@@ -374,20 +353,14 @@ class GroupSessions:
 
     def drop(self, group: str, table: str) -> None:
         """Take a temporary table away for good: the end of an open transaction might bring it back. Never raises."""
+        if (remote := self._sessions.get(group)) is None:
+            return
+        remote.temporary_tables.add(table)
         if group in self._begun:
-            self._left.setdefault(group, []).append(table)
             with suppress(Error):  # One that has failed takes nothing but its end.
                 self.execute(group, f"DROP TABLE IF EXISTS {table}").close()
-        elif group in self._sessions:
-            self._drop(group, [table])
-
-    def _drop(self, group: str, tables: Sequence[str]) -> None:
-        session = self._sessions[group]
-        try:
-            for table in tables:
-                session.execute(f"DROP TABLE IF EXISTS {table}").close()
-        except Error:
-            session.close()  # And they are gone with it.
+        else:
+            remote.drop_temporary_tables()
 
     def hold(self, group: str, duration_ms: int) -> Sequence[str]:
         """Begin a transaction there that sees what is there now, and have commits wait for so long.
@@ -404,14 +377,13 @@ class GroupSessions:
 
     def stop(self) -> None:
         """Stop what runs there. Any thread may call it."""
-        for session in list(self._sessions.values()):
-            with suppress(Error):
-                session.cancel()
+        for remote in list(self._sessions.values()):
+            remote.cancel()
 
     def give_up(self) -> None:
         """The transaction was ended from outside, while no statement ran: so it is in the groups, with its locks."""
         for group in self.begun:
-            self._sessions[group].close()
+            self._sessions[group].connection.close()
 
     def close(self) -> None:
         """End all of them, with what they have open."""
@@ -420,8 +392,8 @@ class GroupSessions:
         for other in (*self._spare, *self._at.values()):
             other.close()
         self._spare.clear()
-        for session in self._sessions.values():
-            session.close()
+        for remote in self._sessions.values():
+            remote.connection.close()
         self._sessions.clear()
         self._begun.clear()
         self.changed.clear()
@@ -431,14 +403,6 @@ class GroupSessions:
 def is_loss(error: Error) -> bool:
     """Whether an error says that a node was lost, has stopped, or cannot serve now: another one might."""
     return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
-
-
-def primary_changed(group: str) -> SerializationError:
-    """The error for uncommitted work that was lost with the connection to a group."""
-    return SerializationError(
-        f"transaction aborted: the primary of replication group {quote_identifier(group)} has changed",
-        hint="Nothing was committed. Retry the transaction.",
-    )
 
 
 def groups_of(context: Context) -> list[str]:

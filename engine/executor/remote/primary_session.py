@@ -11,13 +11,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ... import interruption
-from ...errors import Error, InterfaceError, OperationalError, SerializationError
+from ...errors import Error, InterfaceError, OperationalError
 from ...gateway.results.query_start import Always
 from ...gateway.results.result import Result
 from ...parser.consistency import Consistency
@@ -25,14 +24,14 @@ from ...storage.returning import texts
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
 from .failover_wait import TURN_S, is_refusal, refusal
-from .repeated_settings import Setting, settings, statement
+from .repeated_settings import settings, statement
+from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...gateway.results.arrow import ArrowRows
     from ...gateway.services.cluster import Cluster, PrimarySession
-    from ...gateway.services.sessions import Client
     from ..context import Context
 
 T = TypeVar("T")
@@ -63,13 +62,15 @@ class AtPrimary:
         self.locks = 0
         self.has_lost_locks = False
         """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
-        self.left: set[str] = set()
-        """Temporary tables that were made there for a statement, and are still to be dropped."""
-        self._session: PrimarySession | None = None
-        self._told: dict[str, Setting] = {}
+        self._remote: RemoteSession | None = None
         self._knows_definitions = False
         self._is_labelled = False
         self._asked_to_stop_at: float | None = None
+
+    @property
+    def left(self) -> set[str]:
+        """These temporary tables were created there for a statement, and are still to be dropped."""
+        return set() if self._remote is None else self._remote.temporary_tables
 
     @property
     def is_idle(self) -> bool:
@@ -86,7 +87,7 @@ class AtPrimary:
         if self.has_lost_locks:
             self.has_lost_locks = False
             raise _locks_lost()
-        if self._session is not None and self._session.closed:
+        if self._remote is not None and self._remote.connection.closed:
             self._lose()
 
     def execute(
@@ -138,7 +139,7 @@ class AtPrimary:
             return
         is_bound = context.connections.transactions.shared.binds(transaction)
         if is_bound or (transaction.has_looked and not transaction.isolation.sees_anew):
-            raise transaction_lost()  # It was begun while this node was the primary.
+            raise primary_changed()  # It was begun while this node was the primary.
         if context.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
             self.close()  # It was opened when there were no tables over groups.
         level = transaction.isolation.value.upper()
@@ -182,58 +183,49 @@ class AtPrimary:
     def roll_back(self, context: Context) -> None:
         """ROLLBACK there, if the transaction is. What cannot be reached is rolled back without it."""
         transaction, self.transaction = self.transaction, None
-        session = self._session
-        if transaction is None or session is None or session.closed:
+        if transaction is None or (remote := self._remote) is None:
             return
         self._asked_to_stop_at = None
         context.connections.on_interrupt.add(self.stop)
         try:
-            session.execute("ROLLBACK").close()
-        except Error:
-            session.close()
+            remote.clean_up("ROLLBACK")
         finally:
             context.connections.on_interrupt.discard(self.stop)
 
     def stop(self) -> None:
         """Stop what runs there. Called by another thread, again and again until it has ended."""
-        session, now = self._session, time.monotonic()
-        if session is None:
+        remote, now = self._remote, time.monotonic()
+        if remote is None:
             return
         if self._asked_to_stop_at is None:
             self._asked_to_stop_at = now
         if now - self._asked_to_stop_at > _PATIENCE_S:
-            session.close()
-            return
-        with suppress(Error):  # Whoever waits for the answer finds out that the connection is lost.
-            session.cancel()
+            remote.connection.close()
+        else:
+            remote.cancel()
 
     def give_up(self) -> None:
         """The session's transaction was ended from outside, while no statement ran: so it is there, with its locks."""
-        if self.transaction is not None and self._session is not None:
-            self._session.close()
+        if self.transaction is not None and self._remote is not None:
+            self._remote.connection.close()
 
     def close(self) -> None:
         """End the session there, with all that it has."""
-        session, self._session = self._session, None
-        self.transaction, self.locks, self._told = None, 0, {}
-        self.left.clear()
-        if session is not None:
-            session.close()
+        remote, self._remote = self._remote, None
+        self.transaction, self.locks = None, 0
+        if remote is not None:
+            remote.connection.close()
 
     def open(self, context: Context, cluster: Cluster) -> PrimarySession:
         """The session there, with the settings that this one has now. Raises errors.Error."""
         self.check()
         self._asked_to_stop_at = None
-        if self._session is None:
-            self._session = self._connected(context, cluster)
-        session = self._session
+        remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
         context.connections.on_interrupt.add(self.stop)
-        for name, setting in settings(context).items():
-            if self._told.get(name) != setting:
-                text = statement(context, name, setting)
-                self._judging(partial(session.execute, text), is_harmless=True).close()
-                self._told[name] = setting
-        return session
+        self._judging(
+            partial(remote.configure, settings(context), partial(statement, context)), is_harmless=True
+        )
+        return remote.connection
 
     def _connected(self, context: Context, cluster: Cluster) -> PrimarySession:
         """A new session there. Raises a refusal if nobody answers: a primary that has died may be known still."""
@@ -259,8 +251,7 @@ class AtPrimary:
 
         unknown: the SQLSTATE for a statement that may have been carried out.
         """
-        session = self._session
-        is_closed = session is None or session.closed
+        is_closed = self._remote is None or self._remote.connection.closed
         was_not_sent = is_closed and isinstance(error, InterfaceError)
         is_lost = is_closed and not error.outcome_known
         if not (is_refusal(error) or was_not_sent or is_lost):
@@ -281,7 +272,7 @@ class AtPrimary:
         if had_locks:
             raise _locks_lost()
         if had_transaction:
-            raise transaction_lost()
+            raise primary_changed()
 
     def _streamed(self, context: Context, result: Result, *, is_harmless: bool) -> Result:
         """The same result, whose errors mean to the reader what they mean to the session."""
@@ -335,43 +326,9 @@ class _Rows:
             raise self._judged(error) from None
 
 
-def label(node: str | None, session: str) -> str:
-    """What a session is called on all nodes. node: its own; None where there is no cluster."""
-    return session if node is None else f"{node}/{session}"
-
-
-def labelled(context: Context, client: Client) -> Client:
-    """The client of a session elsewhere, which tells for whom it works: so deadlocks over groups are found."""
-    cluster = context.gateway.cluster
-    if context.client.node and client.application.startswith(label(context.client.node, "")):
-        return client  # The session here works for one of another node.
-    name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
-    return replace(client, application=f"{name} {client.application}".strip())
-
-
-def transaction_lost() -> SerializationError:
-    """That a transaction has gone with its primary."""
-    return SerializationError(
-        "transaction aborted: the primary has changed",
-        hint="Nothing was committed. Retry the transaction.",
-    )
-
-
 def _locks_lost() -> OperationalError:
     return OperationalError(
         "this session's locks were lost with the primary that held them",
         sqlstate="57P02",
         hint="Other sessions may hold them now. Acquire them again before continuing.",
-    )
-
-
-def unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
-    """What a client hears whose statement (40003) or COMMIT (08007) was lost on its way to a primary, or back."""
-    what = "ending the transaction" if sqlstate == "08007" else "running the statement"
-    return OperationalError(
-        f"lost the connection to the primary while {what}: the outcome is unknown",
-        sqlstate=sqlstate,
-        detail=error.message,
-        hint="Check whether the changes were applied before retrying.",
-        outcome_known=False,
     )

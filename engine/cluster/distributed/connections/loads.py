@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....errors import Error
-from ....executor.remote.group_sessions import GroupSessions, primary_changed
+from ....executor.remote.group_sessions import GroupSessions
+from ....executor.remote.session import primary_changed
 from ....storage.rows import parts, without_views
 from .fan_out import at_once
 

@@ -12,13 +12,11 @@ applied a change if its definition differs from the catalog's.
 
 from __future__ import annotations
 
-import math
-import time
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from .... import crashpoints, interruption
+from .... import crashpoints
 from ....catalog.model import GroupedChange, GroupedTable, Table
 from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
@@ -34,6 +32,7 @@ from ....parser.lexer import significant
 from ....parser.names import object_name
 from ....parser.sequences import in_groups
 from ....parser.statement import Statement
+from ....retry import Retry
 from ....types import quote_identifier
 from .catalog_sync import made_by, refresh
 from .macros import is_macro_change, update_macro
@@ -101,16 +100,15 @@ def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
     """
     gateway, sessions = context.gateway, context.group_sessions
     has_locks = sessions is not None and bool(sessions.changed)
-    ends_at = time.monotonic() + (_LOCKED_WAIT_S if has_locks else _WAIT_S)
+    retry = Retry(_LOCKED_WAIT_S if has_locks else _WAIT_S, _STEP_S)
     while unsettled := _unsettled(gateway, tables, has_locks=has_locks):
         if unsettled.change is not None and context.connections.transactions.explicit is None:
             finish(context)
         tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
         if unsettled := _unsettled(gateway, tables, has_locks=has_locks):
-            if time.monotonic() > ends_at:
+            if retry.is_over:
                 raise _in_the_way(unsettled) if has_locks else _changing(unsettled)
-            interruption.check()
-            time.sleep(_STEP_S)
+            retry.pause()
     return tables
 
 
@@ -182,18 +180,17 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
 
 def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, is_new: bool) -> None:
     """Have a group run a change once, at its next primary if this one is lost. Raises errors.Error."""
-    ends_at = math.inf
+    retry = None
     while True:
         try:
             if is_new or not _has_changed(sessions, group, one):
                 sessions.execute(group, in_groups(sql)).close()
         except Error as error:
-            ends_at = min(ends_at, time.monotonic() + _FAILOVER_S)
-            if error.outcome_known or time.monotonic() > ends_at:  # `execute` has waited out a refusal.
+            retry = retry or Retry(_FAILOVER_S, _STEP_S)
+            if error.outcome_known or retry.is_over:  # `execute` has waited out a refusal.
                 raise
             is_new = False
-            interruption.check()
-            time.sleep(_STEP_S)
+            retry.pause()
         else:
             return
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
 from ....executor.remote.group_sessions import groups_of, sessions_of
-from ....executor.remote.primary_session import label
+from ....executor.remote.session import label
 from ....gateway.participants.markers import HAS_WAITERS
 from ....lazy import dataclass
 from ....transactions.distributed.steps import HOME

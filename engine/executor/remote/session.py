@@ -1,0 +1,97 @@
+"""A `RemoteSession` is one connection to a session on another node, with what that session has been told.
+
+Forwarding to the primary and the sessions in groups are both built on it. They add what a lost connection means to
+their transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import field, replace
+from typing import TYPE_CHECKING
+
+from ...errors import Error, OperationalError, SerializationError
+from ...lazy import dataclass
+from ...types import quote_identifier
+from .repeated_settings import Setting
+
+if TYPE_CHECKING:
+    from ...gateway.services.cluster import PrimarySession
+    from ...gateway.services.sessions import Client
+    from ..context import Context
+
+_UNKNOWN: Setting = ("", None)
+
+
+@dataclass(eq=False, slots=True)
+class RemoteSession:
+    """One thread uses it, but any may cancel or close it."""
+
+    connection: PrimarySession
+    settings: dict[str, Setting] = field(default_factory=dict)
+    temporary_tables: set[str] = field(default_factory=set)
+    """They were created there for a statement, and are still to be dropped."""
+
+    def configure(self, wanted: Mapping[str, Setting], sql_of: Callable[[str, Setting], str]) -> None:
+        """Send the settings that differ from those there. Raises errors.Error."""
+        for name, setting in wanted.items():
+            if self.settings.get(name) != setting:
+                self.connection.execute(sql_of(name, setting)).close()
+                self.settings[name] = setting
+
+    def forget(self, name: str) -> None:
+        """Have a setting sent again, because its value there is no longer known."""
+        self.settings[name] = _UNKNOWN
+
+    def clean_up(self, sql: str) -> None:
+        """Run a statement that releases something. If it fails, closing the connection releases everything."""
+        try:
+            self.connection.execute(sql).close()
+        except Error:
+            self.connection.close()
+
+    def drop_temporary_tables(self) -> None:
+        """Drop them outside a transaction. This never raises."""
+        while self.temporary_tables:
+            self.clean_up(f"DROP TABLE IF EXISTS {self.temporary_tables.pop()}")
+
+    def cancel(self) -> None:
+        """Cancel the statement that runs there. Whoever waits for it finds out if the connection is lost."""
+        with suppress(Error):
+            self.connection.cancel()
+
+
+def primary_changed(group: str = "") -> SerializationError:
+    """Return the error for a transaction that was lost with the primary of the cluster, or of a group."""
+    whose = group and f" of replication group {quote_identifier(group)}"
+    return SerializationError(
+        f"transaction aborted: the primary{whose} has changed",
+        hint="Nothing was committed. Retry the transaction.",
+    )
+
+
+def label(node: str | None, session: str) -> str:
+    """What a session is called on all nodes. node: its own; None where there is no cluster."""
+    return session if node is None else f"{node}/{session}"
+
+
+def labelled(context: Context, client: Client) -> Client:
+    """The client of a session elsewhere, which tells for whom it works: so deadlocks over groups are found."""
+    cluster = context.gateway.cluster
+    if context.client.node and client.application.startswith(label(context.client.node, "")):
+        return client  # The session here works for one of another node.
+    name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
+    return replace(client, application=f"{name} {client.application}".strip())
+
+
+def unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
+    """What a client hears whose statement (40003) or COMMIT (08007) was lost on its way to a primary, or back."""
+    what = "ending the transaction" if sqlstate == "08007" else "running the statement"
+    return OperationalError(
+        f"lost the connection to the primary while {what}: the outcome is unknown",
+        sqlstate=sqlstate,
+        detail=error.message,
+        hint="Check whether the changes were applied before retrying.",
+        outcome_known=False,
+    )
