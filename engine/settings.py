@@ -3,6 +3,7 @@
 SET, SHOW, `duckdb_settings()` and docs/settings.md are derived from it. A value is stored as canonical text.
 `commands/settings.py` applies those of sessions and nodes, and `consensus/coordination/cluster_settings.py` reads
 those of clusters. The archive's settings are fields of the catalog (`gateway/archive_settings.py`).
+`postgres/settings/parameters.py` adds those that only PostgreSQL's clients know, which others need not load.
 """
 
 from __future__ import annotations
@@ -74,19 +75,25 @@ class Setting:
     name: str
     default: str
     values: Values
-    description: str
+    description: str = ""
     is_global: bool = False
     shown: Callable[[str], str] = str
+    is_reported: bool = False
+    """PostgreSQL clients are told when it changes."""
+    is_fixed: bool = False
 
     def checked(self, value: str) -> str:
-        """Return the canonical text of a value. Raises ProgrammingError (22023)."""
+        """Return the canonical text of a value. Raises ProgrammingError (22023, 55P02)."""
+        if self.is_fixed:
+            raise ProgrammingError(f'parameter "{self.name}" cannot be changed', sqlstate="55P02")
         if (text := self.values.read(value, self.name)) is None:
-            raise ProgrammingError(
-                f'invalid value for "{self.name}": "{value}"',
-                sqlstate="22023",
-                hint=f"Valid values: {self.values.takes}.",
-            )
+            raise invalid(self.name, value, f"Valid values: {self.values.takes}.")
         return text
+
+
+def invalid(name: str, value: str, hint: str | None = None) -> ProgrammingError:
+    """Return the error for a value that a setting does not take."""
+    return ProgrammingError(f'invalid value for "{name}": "{value}"', sqlstate="22023", hint=hint)
 
 
 @lru_cache
@@ -94,10 +101,10 @@ def replication(value: str) -> tuple[ReplicationMode, int]:
     """The mode, and how many replicas must have a commit in SEMI_SYNC. Raises ProgrammingError (22023)."""
     found = _MODE.fullmatch(value)
     if found is None:
-        raise ProgrammingError(
-            f'invalid value for "replication_mode": "{value}"',
-            sqlstate="22023",
-            hint="Use sync, async, or semi sync (k), where k (1 to 99) replicas must acknowledge a commit.",
+        raise invalid(
+            "replication_mode",
+            value,
+            "Use sync, async, or semi sync (k), where k (1 to 99) replicas must acknowledge a commit.",
         )
     if found[1]:
         return ReplicationMode(found[1].lower()), 0
@@ -118,13 +125,14 @@ def _cluster_name(value: str, _name: str) -> str | None:
     return name if len(name) <= _NAME_CHARACTERS_MAX and name.isprintable() else None
 
 
-def _by_name(*settings: Setting) -> dict[str, Setting]:
-    return {setting.name: setting for setting in settings}
+def by_name(*settings: Setting) -> dict[str, Setting]:
+    """Index settings by their lowercase names."""
+    return {setting.name.lower(): setting for setting in settings}
 
 
 _TIMEOUT = duration(zero="no limit")
 
-SESSION_SETTINGS = _by_name(
+SESSION_SETTINGS = by_name(
     Setting("statement_timeout", "0", _TIMEOUT, "Maximum duration of a statement"),
     Setting("lock_timeout", "0", _TIMEOUT, "Maximum wait for each lock"),
     Setting("transaction_timeout", "0", _TIMEOUT, "Maximum duration of a transaction"),
@@ -205,7 +213,7 @@ SESSION_SETTINGS = _by_name(
 )
 """SET changes these, for a session or its node. They have PostgreSQL's names where its users expect them."""
 
-CLUSTER_SETTINGS = _by_name(
+CLUSTER_SETTINGS = by_name(
     Setting(
         "replication_mode",
         "semi sync (1)",

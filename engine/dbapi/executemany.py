@@ -13,12 +13,11 @@ import decimal
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..catalog.triggers import triggers_of
 from ..errors import ProgrammingError
-from ..executor.dml.insert_batches import as_lists, from_arrow
+from ..executor.dml.insert_batches import as_lists, counts_statements, from_arrow
 from ..lazy import dataclass
-from ..parser.lexer import Kind, significant
-from ..parser.target import name_of_target
+from ..parser.edits import without_comments
+from ..parser.value_rows import rows_in
 from ..session import Session
 from ..types import Parameters
 
@@ -80,24 +79,21 @@ def _run(session: Any, one: _Statement) -> Result:
 
 def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Statement]:
     """As few statements as do the same."""
-    head, width = _insert(sql) if len(sets) > 1 else ("", 0)
+    insert = rows_in(without_comments(sql)) if len(sets) > 1 else None
+    width = len(insert.values) if insert and insert.are_parameters and not any(insert.casts) else 0
     rows = _uniform(sets, width)
-    if not rows or _fires_by_statement(session, head):
+    # Only a database in this process can be asked about its triggers without a round trip.
+    if (
+        not insert
+        or not rows
+        or (isinstance(session, Session) and counts_statements(session.context, insert.parts))
+    ):
         return [_Statement(sql, parameters) for parameters in sets]
     is_short = len(rows) <= _FEW_ROWS and len(rows) * 3 * width < _FEW_CHARACTERS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
     if reader is not None:
-        return [_Statement(from_arrow(head), None, reader)]
-    return [_Statement(*one) for one in as_lists(head, rows, _LISTED_ROWS)]
-
-
-def _fires_by_statement(session: Any, head: str) -> bool:
-    """Whether a trigger could tell how many statements there are. Only a database in this process says so for free."""
-    if not isinstance(session, Session):
-        return False
-    table = (name_of_target(head) or ("",))[-1].lower()
-    triggers = triggers_of(session.context.gateway.catalog)
-    return any(one.table[2] == table and not one.parts.for_each_row for one in triggers)
+        return [_Statement(from_arrow(insert.head), None, reader)]
+    return [_Statement(*one) for one in as_lists(insert.head, rows, _LISTED_ROWS)]
 
 
 def _changed(result: Result) -> int:
@@ -107,25 +103,6 @@ def _changed(result: Result) -> int:
             "executemany cannot be used with statements that return rows", sqlstate="42601"
         )
     return max(result.rowcount, 0)
-
-
-def _insert(sql: str) -> tuple[str, int]:
-    """What stands before `VALUES (?, …)` in an INSERT that ends with it, and its marks; none of other statements."""
-    lexemes = significant(sql)
-    if lexemes and lexemes[-1].text == ";":
-        lexemes = lexemes[:-1]
-    words = [lexeme.upper or lexeme.text for lexeme in lexemes]
-    if words[:2] != ["INSERT", "INTO"] or "VALUES" not in words:
-        return "", 0
-    at = words.index("VALUES")
-    width = words[at:].count("?")
-    plain = all(
-        lexeme.kind in (Kind.WORD, Kind.QUOTED) or lexeme.text in (".", ",", "(", ")")
-        for lexeme in lexemes[:at]
-    )
-    if not plain or not width or words[at + 1 :] != ["(", *",".join("?" * width), ")"]:
-        return "", 0
-    return sql[: lexemes[at].start], width
 
 
 def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:

@@ -77,3 +77,8 @@ def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None])
     return edited(
         sql, (Edit(one.start, one.end, new) for one in parameters if (new := replacement(one.text[1:])))
     )
+
+
+def without_comments(sql: str) -> str:
+    """Return a text with blanks in place of its comments."""
+    return blanked(sql, ((one.start, one.end) for one in scan(sql) if one.kind is Kind.COMMENT))

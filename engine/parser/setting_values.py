@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from urllib.parse import urlsplit
 
-from ..errors import ProgrammingError
+from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass, regex
 from .durations import milliseconds, shown
 
-_BOOLEANS = dict.fromkeys(("on", "true", "yes", "1"), "on") | dict.fromkeys(
-    ("off", "false", "no", "0"), "off"
+_BOOLEANS = dict.fromkeys(("on", "1", "t", "tr", "tru", "true", "y", "ye", "yes"), "on") | dict.fromkeys(
+    ("off", "of", "0", "f", "fa", "fal", "fals", "false", "n", "no"), "off"
 )
+"""PostgreSQL accepts any unambiguous prefix."""
 _SIZE = regex(r"([0-9]+)([KMGT])(I?)B")
 
 
@@ -24,18 +25,31 @@ class Values:
     read: Callable[[str, str], str | None]
 
 
-def one_of(*words: str) -> Values:
-    """Accept these in any case. A hyphen or an underscore may stand for a blank."""
-    known = {str(word): str(word) for word in words}
-    return Values(
-        ", ".join(known), lambda value, _: known.get(re.sub(r"[\s_-]+", " ", value.strip()).lower())
-    )
+def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
+    """Accept these in any case, with blanks, hyphens or underscores. unsupported: those that only PostgreSQL has."""
+    known = {word.replace("_", " "): str(word) for word in words}
+
+    def read(value: str, name: str) -> str | None:
+        if (folded := value.strip().lower()) in unsupported:
+            raise NotSupportedError(
+                f'the value "{folded}" of "{name}" is not supported', hint=f"Use {' or '.join(words)}."
+            )
+        return known.get(re.sub(r"[\s_-]+", " ", folded))
+
+    return Values(", ".join(known.values()), read)
 
 
 def boolean(*others: str) -> Values:
     """Accept on and off with their synonyms, and these other words."""
     known = _BOOLEANS | {word: word for word in others}
-    return Values(", ".join(("on", "off", *others)), lambda value, _: known.get(value.lower()))
+    return Values(", ".join(("on", "off", *others)), lambda value, _: known.get(value.strip().lower()))
+
+
+def is_on(name: str, value: str) -> bool:
+    """Read the Boolean value of an option or argument. Raises ProgrammingError (22023)."""
+    if (text := boolean().read(value, name)) is None:
+        raise ProgrammingError(f'parameter "{name}" requires a Boolean value', sqlstate="22023")
+    return text == "on"
 
 
 def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -> Values:

@@ -1,5 +1,7 @@
-"""This package emulates PostgreSQL: its SQL (`dialect/`), its DDL (`ddl/`) and its catalog (`pg_catalog/`).
+"""This package emulates PostgreSQL: its SQL (`dialect/`), its DDL (`ddl/`), its settings and its catalog
+(`pg_catalog/`).
 
-The wire protocol is in `proxy/postgres/`. Start with `dialect/translator.py`.
+The wire protocol is in `proxy/postgres/`. Start with `preparation.py`, or with `dialect/translator.py` for clients of
+other protocols.
 It may import `commands` and the layers below.
 """

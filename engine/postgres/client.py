@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from ..commands.describe import Described
 from ..errors import Notice
@@ -12,19 +12,40 @@ from ..executor.context import Context
 from ..gateway.results.result import Result
 from ..types import Parameters
 
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ..gateway.results.query_start import WantsArrow
+    from ..parser.search_path import SearchPath
+    from .dialect.translation import Translation
+
 
 class ClientSession(Protocol):
     """The methods are those of `Session`."""
 
     context: Context
 
-    def execute(self, sql: str) -> Result: ...
+    def execute(
+        self,
+        sql: str,
+        parameters: Parameters = None,
+        rows: pa.RecordBatchReader | None = None,
+        *,
+        arrow: WantsArrow | None = None,
+        written: str | None = None,
+    ) -> Result: ...
+    def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None: ...
+    def translation(self, sql: str) -> Translation | None: ...
+    def use(self, path: SearchPath | None) -> None: ...
     def describe(self, sql: str, declared: Sequence[str | None]) -> Described: ...
     def catch_up(self) -> None: ...
 
 
 class PostgresClient(Protocol):
     """The members are those of `ClientState`."""
+
+    uses_tables: bool
+    takes_arrow: WantsArrow
 
     @property
     def session(self) -> ClientSession: ...

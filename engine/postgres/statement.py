@@ -30,7 +30,8 @@ class Statement:
 
     def run(self, parameters: Parameters = None) -> Result:
         """Run it. Raises errors.Error."""
-        raise NotImplementedError
+        refuse_parameters(parameters)
+        raise ProgrammingError("this statement cannot be run here", sqlstate="0A000")
 
 
 def refuse_parameters(parameters: Parameters) -> None:

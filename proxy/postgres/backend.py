@@ -3,9 +3,8 @@
 Promises: what the chapters on message flow say of Query, Parse, Bind, Describe, Execute, Close, Sync. Several
 statements in one Query, or between two Syncs, are one transaction, unless the client has begun one itself; a statement
 that cannot run in a transaction (a definition) commits what came before it.
-Leaves to others: sockets and log-in (`connection.py`), the bytes of messages (`writer.py`) and values (`values`), which
-statements PostgreSQL has that the engine lacks (`statements`), PostgreSQL's catalog
-(`duckraft.engine.postgres.pg_catalog`).
+Leaves to others: sockets and log-in (`connection.py`), the bytes of messages (`writer.py`) and values (`values`),
+cursors and COPY (`statements`), the meaning of all other SQL (`engine/postgres/preparation.py`).
 """
 
 from __future__ import annotations
@@ -13,21 +12,23 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Callable
-from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
-from duckraft.engine.executor.layout_changes import ABOUT_ROWS, OutdatedTranslationError
-from duckraft.engine.executor.translations import Translated
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.classify import StatementKind
-from duckraft.engine.parser.literal_rows import with_first_row
 from duckraft.engine.parser.literals import selects_literals
 from duckraft.engine.parser.split import split_script
-from duckraft.engine.postgres.column_bounds import named
-from duckraft.engine.postgres.pg_catalog.population import refresh
-from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
-from duckraft.engine.postgres.value_checks import with_digits
+from duckraft.engine.parser.value_rows import with_first_row
+from duckraft.engine.postgres.preparation import (
+    DEFINITIONS,
+    OUTSIDE,
+    Preparer,
+    check_columns,
+    is_silent,
+    leaves_nothing,
+)
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column
 
@@ -36,16 +37,7 @@ from ..server import RUN_WHILE_PAUSED, Listening
 from . import cached_series, messages, writer
 from .link import Link
 from .portal import Portal
-from .preparing import (
-    DEFINITIONS,
-    OUTSIDE,
-    Prepared,
-    Preparer,
-    check_columns,
-    decoded,
-    is_silent,
-    leaves_nothing,
-)
+from .prepared_statements import Prepared, decoded, notice_run
 from .repeated_inserts import ANSWERS, TAG, insert_ahead
 from .row_stream import RowStream
 from .shapes import shape_of, shape_of_text
@@ -53,8 +45,8 @@ from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.cursors import Fetch
 from .statements.ending import begins_or_ends, find_transaction
+from .statements.finding import find
 from .statements.tags import tag, tag_of_no_rows
-from .values import takes_arrow
 
 _BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
 
@@ -68,7 +60,7 @@ class Backend:
         self, link: Link, state: ClientState, counts: Listening, *, is_console: bool = False
     ) -> None:
         self._link = link
-        self._preparer = Preparer(state, is_console=is_console)
+        self._preparer = Preparer(state, Prepared, partial(find, state), is_console=is_console)
         self._counts = counts
         self._state = state
         self._statements: dict[str, Prepared] = state.statements
@@ -257,7 +249,7 @@ class Backend:
         portal.over, portal.result, portal.rows = True, None, None
         if result.columns:
             portal.rest = tag_of_no_rows(result)
-        self._preparer.notice_run(prepared, portal.formats)
+        notice_run(self._state, self._preparer, prepared, portal.formats)
         self._complete(tag(result, count))
         self._settle()
 
@@ -317,57 +309,12 @@ class Backend:
 
     def _start(self, prepared: Prepared, values: list[Any] | None) -> Result:
         self._begin_statement(prepared)
-        if prepared.kind not in DEFINITIONS:
-            return self._run(prepared, values)
-        with self._state.defining(prepared.sql):
-            return self._run(prepared, values)
-
-    def _run(self, prepared: Prepared, values: list[Any] | None) -> Result:
-        while True:
-            with suppress(OutdatedTranslationError):
-                return self._attempt(self._preparer.for_this_run(prepared, values), values)
-
-    def _attempt(self, prepared: Prepared, values: list[Any] | None) -> Result:
-        try:
-            return self._run_translated(prepared, values)
-        except Error as error:
-            if prepared.translation is not None:
-                prepared.translation.relocate(error)
-            if prepared.resolution is not None:
-                prepared.resolution.relocate(error)
-            if prepared.written is not None:
-                raise prepared.written.told(error) from None
-            if prepared.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN):
-                raise named(error) from None
-            raise
-
-    def _run_translated(self, prepared: Prepared, values: list[Any] | None) -> Result:
-        own = prepared.own
         if prepared.kind is StatementKind.TRANSACTION:
             return self._transact(prepared.sql)
-        text = with_digits(prepared.text, values)
-        is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
-        written = text if is_as_written else prepared.sql
-        if own is None and not prepared.is_catalog:
-            self._state.uses_tables = self._state.uses_tables or prepared.kind not in DEFINITIONS
-            session = self._state.session
-            if prepared.catalog is not None and prepared.kind in ABOUT_ROWS:
-                session.context.translated = Translated(text, prepared.catalog)
-            try:
-                return session.execute(text, values, arrow=takes_arrow, written=written)
-            finally:
-                session.context.translated = None
-        if own is None:
-            if prepared.has_run:
-                self._state.session.catch_up()
-                context = self._state.session.context
-                refresh(context.gateway, prepared.sql, context.connections.transactions.session)
-            result = self._state.session.execute(text, values, written=written)
-            prepared.has_run, result.columns = True, as_in_catalog(result.columns)
-            return result
-        if isinstance(own, CopyIn | CopyOut):
-            raise ProgrammingError("COPY cannot be run here", sqlstate="0A000")
-        return own.run(values)
+        if prepared.kind not in DEFINITIONS:
+            return self._preparer.run(prepared, values)
+        with self._state.defining(prepared.sql):
+            return self._preparer.run(prepared, values)
 
     def _begin_statement(self, prepared: Prepared) -> None:
         self._counts.statements += 1

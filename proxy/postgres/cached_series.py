@@ -12,7 +12,7 @@ from duckraft.engine.parser.classify import StatementKind
 
 from . import writer
 from .portal import Portal
-from .preparing import Prepared, decoded
+from .prepared_statements import Prepared, decoded
 from .reader import lone_execution
 from .state import ClientState
 from .statements.tags import tag, tag_of_no_rows

@@ -7,7 +7,7 @@ from typing import Any
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.lazy import dataclass
 
-from .preparing import Prepared
+from .prepared_statements import Prepared
 from .row_stream import RowStream
 from .shapes import Shape
 

@@ -14,10 +14,11 @@ from duckraft.engine.errors import DataError, Error, IntegrityError
 from duckraft.engine.executor.dml.events import TableTriggers
 from duckraft.engine.executor.dml.insert_batches import as_lists
 from duckraft.engine.executor.dml.round_robin import MOST_ROWS
+from duckraft.engine.parser.value_rows import rows_in
+from duckraft.engine.postgres.insert_types import Destination, destination_of
 
 from . import messages, writer
-from .inserted_rows import Destination, destination_of, rows_in
-from .preparing import Prepared, decoded
+from .prepared_statements import Prepared, decoded
 from .state import ClientState
 
 Peek = Callable[[int], messages.Message | None]
@@ -75,7 +76,7 @@ def _destination(
 ) -> Destination | None:
     """Where a statement puts its parameters, if it does nothing else, and no row can tell which came before it."""
     rows = rows_in(prepared.sql)
-    if rows is None or rows.values != [[f"${number}"] for number in range(1, len(prepared.types) + 1)]:
+    if rows is None or not rows.are_parameters or len(rows.values) != len(prepared.types):
         return None
     into = destination_of(state.session, rows, in_duckdb)
     if into is None or any(key.parent_key == into.table.key for key in into.table.foreign_keys):

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.dialect.additions.forms import NO_COLUMN
-from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.types import Column
 
 from . import writer
@@ -21,7 +20,7 @@ from .values import RowEncoder, fields
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .preparing import Prepared
+    from .prepared_statements import Prepared
     from .state import ClientState
 
 
@@ -64,7 +63,7 @@ def shape_of(
     known = prepared.shapes.get(key) if keeps and prepared.own is None else None
     if known is None:
         own = prepared.own
-        text = prepared.text if own is None else own.source if isinstance(own, Statement) else ""
+        text = prepared.text if own is None else own.source
         known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
         if keeps and prepared.own is None:
             prepared.shapes[key] = known

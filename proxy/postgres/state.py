@@ -17,15 +17,15 @@ from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
-from duckraft.engine.postgres.client_settings import ROUND_NUMERIC
 from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
 from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
+from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
+from duckraft.engine.postgres.settings.session_values import Saved, SessionSettings
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters
 
 from .statements.cursors import Cursors
-from .statements.session_settings import Saved, SessionSettings
-from .values import wants_arrow
+from .values import takes_arrow, wants_arrow
 from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
@@ -54,9 +54,10 @@ class ClientState:
         facts: Mapping[str, str] | None = None,
     ) -> None:
         self._open_session = open_session
+        self.takes_arrow: WantsArrow = takes_arrow
         self._session: Session | None = None
         self._transaction: Transaction | None = None
-        self.settings = SessionSettings(database, lambda: self.session, start or {}, facts or {})
+        self.settings = SessionSettings(database.gateway, lambda: self.session, start or {}, facts or {})
         self.cursors = Cursors(self)
         self.statements: dict[str, Any] = {}
         """What the client has prepared by the protocol, by name; whoever keeps them there decides what they are."""

@@ -28,6 +28,7 @@ from ...parser.search_path import MAIN, SearchPath
 from ...parser.show import UNRESERVED_LISTS
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
+from ...parser.value_rows import before_constants
 from ...postgres.dialect.translation import Translation, translation_of
 from ...storage import duck
 from ...types import quote_identifier, quote_string
@@ -36,10 +37,6 @@ from .namespace import Known
 from .qualification import Qualifier, is_usual
 from .targets import Head, head_of
 
-_ROWS = re.compile(
-    r"""(?isx) \s*insert\s [^'(]*? (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
-        (?> \( (?>[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
-)
 _REMEMBERED = 256
 _LONG = 4096
 _KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
@@ -158,7 +155,7 @@ class Resolver:
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
         path = self._context.search_path or SearchPath()
         values = emulated_settings.values(self._context)
-        lexemes = significant(sql[: _without_rows(sql)])
+        lexemes = significant(before_constants(sql))
         if not lexemes:
             return []
         if self._shows_table(lexemes):
@@ -222,13 +219,6 @@ class Resolver:
                 name = _name_of_column(connection, item)
             self._aliases[item] = "" if name is None else f" AS {quote_identifier(name)}"
         return self._aliases[item]
-
-
-def _without_rows(sql: str) -> int:
-    """How much of a text must be read: an INSERT of plain values names nothing behind its first parentheses."""
-    if _ROWS.fullmatch(sql) is None:
-        return len(sql)
-    return sql.index("(")
 
 
 def _without_strings(

@@ -11,6 +11,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table
+from ...catalog.triggers import triggers_of
 from ...gateway.columns import insertable_columns
 from ...lazy import dataclass
 from ...parser.insert import InsertParts
@@ -75,3 +76,9 @@ def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tu
         some = rows[start : start + size]
         marks = f"({', '.join('?' * len(some[0]))})"
         yield f"{head} VALUES {', '.join([marks] * len(some))}", list(chain.from_iterable(some))
+
+
+def counts_statements(context: Context, parts: InsertParts) -> bool:
+    """Return whether a trigger could tell how many statements insert into a table of this name."""
+    triggers = triggers_of(context.gateway.catalog)
+    return any(one.table[2] == parts.name[-1].lower() and not one.parts.for_each_row for one in triggers)

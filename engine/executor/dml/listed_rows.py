@@ -1,6 +1,6 @@
 """Long `INSERT … VALUES` of literals: their rows go the way of those of a query, without DuckDB's parser.
 
-Leaves to others: which lists can be read (`parser/literal_rows.py`), and all other inserts.
+Leaves to others: which lists can be read (`parser/value_rows.py`), and all other inserts.
 """
 
 from __future__ import annotations
@@ -9,8 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ...gateway.results.result import Result
-from ...parser.insert import parse_insert
-from ...parser.literal_rows import LONG, Listed, first_row
+from ...parser.value_rows import LONG, Listed, insert_head
 from ..context import Context
 from .insert_batches import target_of
 from .uploaded_rows import handed_in
@@ -27,20 +26,10 @@ def run_listed(
     check: raises errors.Error if the client may not run an INSERT of this kind, of which it is given a short one. run:
     runs one of a query's rows.
     """
-    begin = first_row(sql)
-    if begin is None:
+    if (found := insert_head(sql)) is None or (target := target_of(context, found[1])) is None:
         return None
-    head = sql[:begin]
-    short = f"{head}(NULL)"
-    parts = parse_insert(short)
-    if parts is None or not parts.is_values or parts.body[-6:] != "(NULL)" or parts.verb != "INSERT INTO":
-        return None
-    if parts.prefix or parts.alias or parts.by_name or parts.tail:
-        return None
-    if (target := target_of(context, parts)) is None:
-        return None
-    given = target.columns
-    listed = Listed(sql, begin, tuple(column.type for column in given))
+    head, given = found[0], target.columns
+    listed = Listed(sql, len(head), tuple(column.type for column in given))
     if not listed.is_certain():
         return None
     check(f"{head}({', '.join(['NULL'] * len(given))})")

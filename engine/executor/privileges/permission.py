@@ -25,9 +25,9 @@ from ...lazy import regex
 from ...parser.classify import CREATE_OBJECT, ROW_WRITES, StatementKind
 from ...parser.configuration import Configuration
 from ...parser.lexer import Kind, Lexeme, scan
-from ...parser.literal_rows import without_rows
 from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
+from ...parser.value_rows import without_rows
 from ...settings import SESSION_SETTINGS
 from .uses import unreadable
 

@@ -89,7 +89,7 @@ class DoBlock(Statement):
     def __init__(
         self,
         state: PostgresClient,
-        find: Callable[[str], object],
+        find: Callable[[str], Statement | None],
         steps: tuple[_Step, ...],
         handlers: tuple[tuple[frozenset[str], tuple[_Step, ...]], ...],
     ) -> None:
@@ -132,7 +132,7 @@ class DoBlock(Statement):
         for step in steps:
             if isinstance(step, str):
                 own = self._find(step)
-                (own.run() if isinstance(own, Statement) else self._state.run(step)).close()
+                (own.run() if own else self._state.run(step)).close()
             elif self._state.run(f"SELECT ({step.condition}) IS TRUE").fetchall() == [(True,)]:
                 self._take(step.steps)
             else:
@@ -145,7 +145,7 @@ def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:
         yield from (step,) if isinstance(step, str) else _texts(step.steps + step.otherwise)
 
 
-def find_do(state: PostgresClient, sql: str, find: Callable[[str], object]) -> Statement:
+def find_do(state: PostgresClient, sql: str, find: Callable[[str], Statement | None]) -> Statement:
     """The DO in `sql`. Raises ProgrammingError, and NotSupportedError for more of PL/pgSQL than there is."""
     words = Words(sql, _USAGE)
     words.expect("DO")

@@ -1,4 +1,4 @@
-"""PostgreSQL statements that the engine lacks: settings, cursors and client-side COPY, and their command tags."""
+"""These statements act on what the protocol holds: cursors, prepared statements and client-side COPY."""
 
 from .finding import find
 

@@ -13,11 +13,10 @@ from typing import Any
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, matching_parenthesis
+from duckraft.engine.parser.setting_values import is_on
 from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.client_settings import boolean
+from duckraft.engine.postgres.settings.statements import text_of
 from duckraft.engine.storage.text_files.encoding import codec_of
-
-from .setting import text_of
 
 _USAGE = (
     "COPY table [(column, …)] FROM STDIN [WITH (option, …)] [WHERE condition], or COPY {table | (query)} TO STDOUT"
@@ -239,7 +238,9 @@ def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
         if "skip_blank_lines" in given:
             options = replace(
                 options,
-                skip_blank_lines=boolean("skip_blank_lines", str(given.pop("skip_blank_lines") or "on")),
+                skip_blank_lines="on"
+                if is_on("skip_blank_lines", str(given.pop("skip_blank_lines") or "on"))
+                else "off",
             )
     if given:
         raise ProgrammingError(f'option "{next(iter(given))}" not recognized', sqlstate="42601", hint=_USAGE)
@@ -254,7 +255,7 @@ def _header(value: Any, *, is_in: bool) -> str:
         if not is_in:
             raise ProgrammingError('cannot use "match" with HEADER in COPY TO', sqlstate="42601")
         return "match"
-    return "on" if boolean("header", str(value)) == "on" else ""
+    return "on" if is_on("header", str(value)) else ""
 
 
 def _count(name: str, value: Any) -> int:

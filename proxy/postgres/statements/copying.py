@@ -20,6 +20,7 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.postgres.client import home_of
 from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.postgres.dialect.additions import translated
+from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.storage.text_files.blank_lines import skipped
@@ -49,7 +50,7 @@ _FEW_ROWS = 256
 """Up to here a list of values is inserted faster than Arrow."""
 
 
-class CopyIn:
+class CopyIn(Statement):
     """COPY table FROM STDIN: `begin`, then `feed` for all that comes, then `finish`; or `abort` at any time."""
 
     def __init__(self, state: ClientState, text: CopyText) -> None:
@@ -224,7 +225,7 @@ class CopyIn:
         return target.wrong(text, line)
 
 
-class CopyOut:
+class CopyOut(Statement):
     """COPY {table | (query)} TO STDOUT: an iterator of CopyData messages, many in each piece."""
 
     def __init__(self, state: ClientState, text: CopyText) -> None:

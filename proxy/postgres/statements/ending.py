@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
 from duckraft.engine.parser.text_cache import by_text
 from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.settings.statements import Change
 from duckraft.engine.postgres.statement import Statement, Warned
 from duckraft.engine.types import quote_identifier
-
-from .setting import Change
 
 if TYPE_CHECKING:
     from ..state import ClientState

@@ -6,9 +6,10 @@ from datetime import datetime
 
 import pytest
 
-from duckraft.engine.parser import literal_rows
-from duckraft.proxy.postgres import backend, messages, preparing
-from duckraft.proxy.postgres.long_inserts import LongInsert
+from duckraft.engine.parser import value_rows
+from duckraft.engine.postgres import preparation
+from duckraft.engine.postgres.long_inserts import LongInsert
+from duckraft.proxy.postgres import backend, messages
 from tests.proxy.postgres.messaging import Client
 
 _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
@@ -16,7 +17,7 @@ _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
 
 def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
-    looked_at = literal_rows.with_first_row
+    looked_at = value_rows.with_first_row
 
     def noted(text: str) -> str | None:
         short = looked_at(text)
@@ -24,7 +25,7 @@ def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch
             seen.append(short)
         return short
 
-    monkeypatch.setattr(preparing, "with_first_row", noted)
+    monkeypatch.setattr(preparation, "with_first_row", noted)
     monkeypatch.setattr(backend, "with_first_row", noted)
     assert client.say(messages.Query(f"INSERT INTO t VALUES {_ROWS};")) == "C(INSERT 0 990) ZI"
     assert seen == ["INSERT INTO t VALUES (10, 'name 10')"] * 2

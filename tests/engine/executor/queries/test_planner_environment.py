@@ -106,3 +106,12 @@ def test_samples_find_the_side_that_a_filter_makes_small(session):
             session, f"SELECT count(*) FROM x JOIN y USING (v) WHERE {name}.k % 1000 = 0"
         ).moves()
         assert (move.kind, move.source.routes[0].name) == (MoveKind.BROADCAST, name)
+
+
+def test_a_transaction_that_has_written_gathers_and_sees_its_own_rows(session):
+    ((before, _),) = session.execute(MOVING[0]).fetchall()
+    for sql in ("BEGIN", "INSERT INTO a VALUES (500, 999)", "INSERT INTO b VALUES (501, 999)"):
+        session.execute(sql)
+    with favoring(MoveKind.REPARTITION):
+        assert not streamed_plan(session, MOVING[0]).moves()
+        assert session.execute(MOVING[0]).fetchall()[0][0] == before + 1

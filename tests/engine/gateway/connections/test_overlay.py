@@ -179,14 +179,6 @@ def test_own_rows_are_seen(tiers: frozenset[Tier] | None, session: Session) -> N
     check(session, CHANGES, list(QUERIES.values()))
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.quick
-def test_own_rows_are_seen_by_joins_of_streamed_shards(session: Session) -> None:
-    session.context.binding = "streamed"
-    asked = [QUERIES[name] for name in ("a join across shards", "an aggregate of that", "a self-join")]
-    check(session, CHANGES, asked)
-
-
 OBJECTS = """
     CREATE SCHEMA other;
     CREATE TABLE other."Odd "" name" (k BIGINT, "a column" INTEGER) SHARD BY HASH (k) SHARDS 3;

@@ -6,21 +6,17 @@ Promises: `set_config` is the same as SET, with the same privileges. Anywhere el
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, Lexeme
-from duckraft.engine.parser.reader import Reader
-from duckraft.engine.postgres.client_settings import boolean
-from duckraft.engine.postgres.statement import Statement
-from duckraft.engine.types import Column, Parameters
-
-from .setting import get_value, set_value, text_of, unknown_setting
-
-if TYPE_CHECKING:
-    from ..state import ClientState
+from ...errors import ProgrammingError
+from ...gateway.results.result import Result
+from ...lazy import dataclass
+from ...parser.lexer import Kind, Lexeme
+from ...parser.reader import Reader
+from ...parser.setting_values import is_on
+from ...types import Column, Parameters
+from ..statement import Statement
+from .session_values import ConfiguredClient
+from .statements import get_value, set_value, text_of, unknown_setting
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +31,7 @@ class _Call:
 class SetConfig(Statement):
     """Such a SELECT. query: gives the arguments of all its calls, a row for each of its rows; empty for constants."""
 
-    def __init__(self, state: ClientState, calls: list[_Call], query: str) -> None:
+    def __init__(self, state: ConfiguredClient, calls: list[_Call], query: str) -> None:
         self._state = state
         self._calls = calls
         self.query = query
@@ -63,17 +59,15 @@ class SetConfig(Statement):
             raise ProgrammingError("the name of a setting must not be NULL", sqlstate="22004")
         if call.function == "set_config":
             return set_value(
-                self._state, name, arguments[1], local=boolean("is_local", arguments[2] or "false") == "on"
+                self._state, name, arguments[1], local=is_on("is_local", arguments[2] or "false")
             )
         value = get_value(self._state, name)
-        if value is None and not (
-            len(arguments) == 2 and boolean("missing_ok", arguments[1] or "false") == "on"
-        ):
+        if value is None and not (len(arguments) == 2 and is_on("missing_ok", arguments[1] or "false")):
             raise unknown_setting(name)
         return value
 
 
-def find_set_config(state: ClientState, sql: str) -> Statement | None:
+def find_set_config(state: ConfiguredClient, sql: str) -> Statement | None:
     """The statement, if that is what it is; None for all others."""
     reader = Reader(sql)
     end = reader.find(1, "FROM", "WHERE") or reader.end

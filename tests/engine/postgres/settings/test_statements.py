@@ -7,8 +7,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
 from duckraft.proxy.postgres.state import ClientState
-
-from .client import Client
+from tests.proxy.postgres.statements.client import Client
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 DuckDB would take ten times as long to parse it, as often as rights, types and shards are asked about.
 Promises: the rows are those that the statement says. Leaves to others: lists of plain literals, which the engine reads
-by itself (`duckraft.engine.parser.literal_rows`).
+by itself (`duckraft.engine.parser.value_rows`).
 """
 
 from __future__ import annotations
@@ -10,21 +10,19 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml.pinned_keys import MOST_KEYS
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.classify import StatementKind
-from duckraft.engine.postgres.pg_catalog.types import duckdb_type, pg_type
-from duckraft.engine.postgres.statement import Statement
-from duckraft.engine.postgres.value_checks import written
-from duckraft.engine.types import Parameters
-
-from .inserted_rows import Destination, Rows, Takes, destination_of, rows_in
-
-if TYPE_CHECKING:
-    from .state import ClientState
+from ..errors import Error
+from ..executor.dml.pinned_keys import MOST_KEYS
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.value_rows import Rows, rows_in
+from ..types import Parameters
+from .client import PostgresClient
+from .insert_types import Destination, Takes, destination_of
+from .pg_catalog.types import duckdb_type, pg_type
+from .statement import Statement
+from .value_checks import written
 
 
 class LongInsert(Statement):
@@ -34,7 +32,7 @@ class LongInsert(Statement):
 
     def __init__(
         self,
-        state: ClientState,
+        state: PostgresClient,
         sql: str,
         rows: Rows,
         types: tuple[int, ...],
@@ -72,7 +70,7 @@ class LongInsert(Statement):
 
 
 def find_long_insert(
-    state: ClientState, sql: str, declared: Sequence[int], in_duckdb: Callable[[str], str]
+    state: PostgresClient, sql: str, declared: Sequence[int], in_duckdb: Callable[[str], str]
 ) -> LongInsert | None:
     """The one in `sql`; None for another statement. declared: the OIDs that the client gave. Raises errors.Error."""
     rows = rows_in(sql)

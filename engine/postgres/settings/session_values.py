@@ -4,30 +4,29 @@ As in PostgreSQL, what a transaction sets is undone by its ROLLBACK, and what it
 Some of the settings are the engine's own, which keeps them; the time zone is DuckDB's. A custom setting such as
 `app.tenant` is also a variable of the session, from which statements, views and defaults read it.
 Promises: a client is told of each change of a reported setting once (`take_reported`).
-Leaves to others: which values a setting takes (`engine/postgres/client_settings.py`), how statements are written
-(`setting.py`).
+Leaves to others: which values a setting takes (`engine/postgres/settings/parameters.py`), how statements are written
+(`statements.py`).
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
-from duckraft.engine.access.builtin import LOCAL_SETTINGS
-from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.client_settings import KNOWN, invalid
-from duckraft.engine.settings import SESSION_SETTINGS
-from duckraft.engine.storage import duck
-from duckraft.engine.types import quote_identifier, quote_string
-
+from ...access.builtin import LOCAL_SETTINGS
+from ...errors import ProgrammingError
+from ...lazy import dataclass
+from ...settings import SESSION_SETTINGS, invalid
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from ..client import ClientSession, PostgresClient
 from . import search_path
+from .parameters import KNOWN
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
-    from duckraft.engine.parser.search_path import SearchPath
-    from duckraft.engine.session import Session
+    from ...gateway.gateway import Gateway
+    from ...parser.search_path import SearchPath
 
 TIME_ZONE = "TimeZone"
 SEARCH_PATH = "search_path"
@@ -55,13 +54,13 @@ _zones: dict[str, str] = {}
 """The names of the time zones that DuckDB knows, by folded name; asked for once."""
 
 
-def time_zone(database: Database, value: str) -> str:
+def time_zone(gateway: Gateway, value: str) -> str:
     """The time zone that a client's word for it means: a name, or hours from UTC. Raises ProgrammingError.
 
     PostgreSQL counts hours to the east (`2`, `+02:00`), but behind a name to the west (`GMT-02:00`), as POSIX does.
     """
     if not _zones:
-        with database.gateway.asking(about_rows=False) as connection:
+        with gateway.asking(about_rows=False) as connection:
             found = duck.rows(connection, "SELECT name FROM pg_timezone_names()")
         _zones.update((name.lower(), name) for (name,) in found)
     known = _zones.get(value.strip().lower())
@@ -96,12 +95,12 @@ class SessionSettings:
 
     def __init__(
         self,
-        database: Database,
-        session: Callable[[], Session],
+        gateway: Gateway,
+        session: Callable[[], ClientSession],
         start: Mapping[str, str],
         facts: Mapping[str, str],
     ) -> None:
-        self._database = database
+        self._gateway = gateway
         self._session = session
         self._values = dict(facts)
         self._waiting: dict[str, str] = {}
@@ -120,12 +119,12 @@ class SessionSettings:
 
     @property
     def _is_standby(self) -> bool:
-        return self._database.catalog.standby is not None
+        return self._gateway.catalog.standby is not None
 
     def knows(self, name: str) -> bool:
         """Whether this setting is kept here, or through here; any other is DuckDB's."""
         folded = name.lower()
-        if folded in KNOWN or folded in SESSION_SETTINGS or folded in OF_TRANSACTION or folded in OF_DUCKDB:
+        if folded in KNOWN or folded in OF_TRANSACTION or folded in OF_DUCKDB:
             return True
         return folded in ("timezone", SEARCH_PATH) or "." in name
 
@@ -151,7 +150,7 @@ class SessionSettings:
     def reset(self, name: str, *, local: bool = False) -> None:
         """RESET: as it was when the client connected. Raises errors.Error."""
         folded = name.lower()
-        if folded in KNOWN and KNOWN[folded].fixed:
+        if folded in KNOWN and KNOWN[folded].is_fixed:
             KNOWN[folded].checked("")
         self._put_in_transaction(folded, self._start.get(folded, self._default(folded)), local=local)
 
@@ -162,7 +161,7 @@ class SessionSettings:
             *self._values,
             *(name for name in SESSION_SETTINGS if self.get(name) != SESSION_SETTINGS[name].default),
         }:
-            if name not in KNOWN or not KNOWN[name].fixed:
+            if name not in KNOWN or not KNOWN[name].is_fixed:
                 self.reset(name)
 
     def end_transaction(self, *, committed: bool) -> None:
@@ -188,7 +187,7 @@ class SessionSettings:
 
     def reported(self) -> list[tuple[str, str]]:
         """The settings that a client is told when it connects, with their values."""
-        names = [TIME_ZONE, *(setting.name for setting in KNOWN.values() if setting.reported)]
+        names = [TIME_ZONE, *(setting.name for setting in KNOWN.values() if setting.is_reported)]
         return [(name, self.get(name) or "") for name in names]
 
     def take_reported(self) -> list[tuple[str, str]]:
@@ -203,18 +202,18 @@ class SessionSettings:
     def all(self) -> list[tuple[str, str]]:
         """Every setting that has a value, with it, by name."""
         names = {
-            *(setting.name for setting in KNOWN.values()), *SESSION_SETTINGS, TIME_ZONE, SEARCH_PATH,
+            *(setting.name for setting in KNOWN.values()), TIME_ZONE, SEARCH_PATH,
             *(name for name in self._values if "." in name),
         }  # fmt: skip
         return [(name, self.get(name) or "") for name in sorted(names, key=str.lower)]
 
-    def tell_session(self, session: Session) -> None:
+    def tell_session(self, session: ClientSession) -> None:
         """The session was made: let it have what was set before. Raises errors.Error."""
         waiting, self._waiting = self._waiting, {}
         for name, value in waiting.items():
             self._tell(session, name, value)
 
-    def _tell(self, session: Session, folded: str, value: str) -> None:
+    def _tell(self, session: ClientSession, folded: str, value: str) -> None:
         if folded == SEARCH_PATH:
             self._path = search_path.take(session, value)
         else:
@@ -223,10 +222,8 @@ class SessionSettings:
     def _default(self, folded: str) -> str:
         if folded in KNOWN:
             return KNOWN[folded].default
-        if folded in SESSION_SETTINGS:
-            return SESSION_SETTINGS[folded].default
         if folded in OF_DUCKDB:
-            with self._database.gateway.asking(about_rows=False) as connection:
+            with self._gateway.asking(about_rows=False) as connection:
                 asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
                 return str(duck.rows(connection, asked, [folded])[0][0])
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""
@@ -247,9 +244,7 @@ class SessionSettings:
     def _checked(self, name: str, value: str) -> str:
         folded = name.lower()
         if folded == "timezone":
-            return time_zone(self._database, value)
-        if folded in SESSION_SETTINGS:
-            return SESSION_SETTINGS[folded].checked(value)
+            return time_zone(self._gateway, value)
         if folded in KNOWN:
             return KNOWN[folded].checked(value)
         if folded == SEARCH_PATH:
@@ -278,7 +273,7 @@ class SessionSettings:
         changed = self._values.get(folded) != value
         self._values[folded] = value
         name = TIME_ZONE if folded == "timezone" else folded
-        if changed and (name == TIME_ZONE or (folded in KNOWN and KNOWN[folded].reported)):
+        if changed and (name == TIME_ZONE or (folded in KNOWN and KNOWN[folded].is_reported)):
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engines(self, folded: str) -> bool:
@@ -289,3 +284,9 @@ def _set_sql(folded: str, value: str) -> str:
     if "." in folded:
         return f"SET VARIABLE {quote_identifier(folded)} = {quote_string(value)}"
     return f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"
+
+
+class ConfiguredClient(PostgresClient, Protocol):
+    """This is a client with its settings."""
+
+    settings: SessionSettings

@@ -1,4 +1,4 @@
-"""The rows of a long `INSERT … VALUES` whose values are all literals, read without a parser.
+"""This module reads the rows of `INSERT … VALUES` by patterns, for all who batch or skip them.
 
 DuckDB takes many times as long to parse such a list, and memory of more than a hundred times the text. Promises: a list
 is read only if each literal means the same as its text cast to the column's type, and no number is out of range. So the
@@ -13,6 +13,7 @@ from functools import lru_cache
 from itertools import islice
 
 from ..lazy import dataclass, regex
+from .insert import InsertParts, parse_insert
 
 _NULL = "[nN][uU][lL][lL]"
 _BLANK = r"[ \t\r\n]*+"
@@ -39,19 +40,22 @@ _TEXT = r"'[^'\\]*+(?>''[^'\\]*+)*+'"
 _WORD = r"(?i:null|true|false)"
 
 
-def _insert_of(value: str) -> re.Pattern[str]:
+def _insert_of(value: str, resolution: str = "") -> re.Pattern[str]:
     """An INSERT up to the end of its rows of such values. Groups: what stands before them, and the first of them."""
     name = rf"{_NAME}(?:\.{_NAME}){{0,2}}+"
     columns = rf"(?>\({_BLANK}{_NAME}(?>{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
     row = rf"\({_BLANK}{value}(?>{_BLANK},{_BLANK}{value})*+{_BLANK}\)"
     return regex(
-        rf"({_BLANK}(?i:INSERT[ \t\r\n]++INTO)[ \t\r\n]++{name}{_BLANK}{columns}(?i:VALUES){_BLANK})"
+        rf"({_BLANK}(?i:INSERT{resolution}[ \t\r\n]++INTO)[ \t\r\n]++{name}{_BLANK}{columns}(?i:VALUES){_BLANK})"
         rf"({row})(?>{_BLANK},{_BLANK}{row})*+"
     )
 
 
 _OF_LITERALS = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
-_OF_CONSTANTS = _insert_of(rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)")
+_OF_CONSTANTS = _insert_of(
+    rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)",
+    "(?: OR (?:REPLACE|IGNORE))?",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +84,15 @@ class Listed:
             yield some
 
 
-def first_row(text: str) -> int | None:
-    """The offset of the first row of a VALUES list; None if the text does not come to one soon."""
-    found = _VALUES.search(text, 0, _LONGEST_HEAD)
-    return None if found is None else found.end()
+def insert_head(text: str) -> tuple[str, InsertParts] | None:
+    """Return a plain `INSERT INTO … VALUES` up to its first row, and its parts. The rows are not tokenized."""
+    if (found := _VALUES.search(text, 0, _LONGEST_HEAD)) is None:
+        return None
+    head = text[: found.end()]
+    parts = parse_insert(f"{head}(NULL)")
+    if parts is None or parts.verb != "INSERT INTO" or parts.query != f"{found[0]}(NULL)":
+        return None
+    return None if parts.alias or parts.by_name or parts.tail else (head, parts)
 
 
 def with_first_row(text: str) -> str | None:
@@ -128,3 +137,70 @@ def _literal(type_: str) -> str | None:
     whole = min(int(decimal[1]) - scale, 18)
     fraction = rf"(?:\.[0-9]{{1,{scale}}})?" if scale else ""
     return rf"(-?[0-9]{{1,{whole}}}{fraction})" if whole else None
+
+
+_CELL = regex(
+    rf"{_BLANK}('[^']*+(?>''[^']*+)*+'|E'(?>[^'\\]++|''|\\\\)*+'|\$[1-9][0-9]{{0,4}}+|-?[0-9][0-9.]*+(?>e[-+]?[0-9]++)?+"
+    rf"|\?|null|true|false|now\(\)|current_timestamp)"
+    rf"(?>::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
+    re.IGNORECASE,
+)
+"""A value, the type to which it is cast, and what parts it from the next one."""
+
+
+_CLOCKS = ("now()", "current_timestamp")
+
+
+@dataclass(frozen=True, slots=True)
+class Rows:
+    """head: the statement up to its rows. values, casts: by column, as they are written; a cast in small letters.
+
+    clocks: the columns that have `now()` in every row. Their values are given as NULL.
+    """
+
+    head: str
+    parts: InsertParts
+    values: list[list[str]]
+    casts: list[frozenset[str]]
+    clocks: frozenset[int]
+
+    @property
+    def are_parameters(self) -> bool:
+        """Whether there is one row, which consists of the parameters in their order."""
+        width = len(self.values)
+        return self.values in ([["?"]] * width, [[f"${number + 1}"] for number in range(width)])
+
+
+def rows_in(sql: str) -> Rows | None:
+    """Read an INSERT of constants and parameters, each with an optional cast. Any other text gives None."""
+    if (head := insert_head(sql)) is None:
+        return None
+    cells: list[tuple[str, str | None, str]] = []
+    position = len(head[0]) + 1
+    while (cell := _CELL.match(sql, position)) is not None:
+        cells.append((cell[1], cell[2], cell[3]))
+        position = cell.end()
+    ends = [index for index, (_, _, behind) in enumerate(cells, 1) if behind != ","]
+    if position < len(sql) or not ends or cells[-1][2][-1] == "(":
+        return None
+    width = ends[0]
+    if ends != list(range(width, len(cells) + 1, width)):
+        return None
+    columns = [cells[at::width] for at in range(width)]
+    clocks = frozenset(
+        at for at, column in enumerate(columns) if any(one[0].lower() in _CLOCKS for one in column)
+    )
+    if not all(value.lower() in _CLOCKS for at in clocks for value, _, _ in columns[at]):
+        return None
+    return Rows(
+        *head,
+        [["NULL" if at in clocks else value for value, _, _ in column] for at, column in enumerate(columns)],
+        [frozenset(cast.strip().lower() for _, cast, _ in column if cast) for column in columns],
+        clocks,
+    )
+
+
+def before_constants(text: str) -> str:
+    """Return an INSERT up to its rows if only constants and parameters follow, and any other text whole."""
+    found = _OF_CONSTANTS.match(text)
+    return text if found is None or text[found.end() :].strip(" \t\r\n;") else found[1]

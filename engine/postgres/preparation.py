@@ -1,35 +1,41 @@
-"""A client's statements before they run: whose each is, what it takes, what it gives, how its rows look.
+"""A `Preparer` turns the statements of a PostgreSQL client into those of the engine, and runs them.
 
-Leaves to others: running them (`backend.py`).
+It resolves names, translates the dialect, recognizes the statements that are emulated, and infers parameter types. A
+statement is translated again when DDL or the search path has made its translation outdated.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from contextlib import nullcontext
-from dataclasses import field, replace
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from duckraft.engine.admin import console
-from duckraft.engine.commands.describe import Described, parameter_count
-from duckraft.engine.errors import NotSupportedError, OperationalError
-from duckraft.engine.executor.translations import has_same_definitions, in_dialect
-from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.classify import DDL, DML, StatementKind, classify
-from duckraft.engine.parser.declared_types import NUMERIC
-from duckraft.engine.parser.dialect import Dialect
-from duckraft.engine.parser.explain import parse_explain
-from duckraft.engine.parser.literal_rows import LONG, with_first_row
-from duckraft.engine.parser.literals import selects_literals
-from duckraft.engine.parser.target import name_of_target
-from duckraft.engine.postgres.ddl.recognition import (
-    without_defaults,
-)
-from duckraft.engine.postgres.dialect.additions import goes_by_values, is_about_catalog, translated
-from duckraft.engine.postgres.dialect.additions.time_offsets import ZONED
-from duckraft.engine.postgres.dialect.additions.untyped import types_of_texts
-from duckraft.engine.postgres.pg_catalog.types import (
+from ..admin import console
+from ..commands.describe import Described, parameter_count
+from ..errors import Error, NotSupportedError
+from ..executor.layout_changes import ABOUT_ROWS, OutdatedTranslationError
+from ..executor.translations import Translated, has_same_definitions, in_dialect
+from ..gateway.results.result import Result
+from ..lazy import dataclass
+from ..parser.classify import DDL, DML, StatementKind, classify
+from ..parser.declared_types import NUMERIC
+from ..parser.dialect import Dialect
+from ..parser.explain import parse_explain
+from ..parser.literals import selects_literals
+from ..parser.target import name_of_target
+from ..parser.value_rows import LONG, with_first_row
+from ..types import Column
+from .client import PostgresClient
+from .column_bounds import named
+from .ddl.recognition import without_defaults
+from .dialect.additions import goes_by_values, is_about_catalog, translated
+from .dialect.additions.time_offsets import ZONED
+from .dialect.additions.untyped import types_of_texts
+from .long_inserts import find_long_insert
+from .pg_catalog.population import refresh
+from .pg_catalog.types import (
     BPCHAR,
     TEXT,
     VARCHAR,
@@ -39,22 +45,13 @@ from duckraft.engine.postgres.pg_catalog.types import (
     is_unbounded,
     pg_type,
 )
-from duckraft.engine.postgres.statement import Statement
-from duckraft.engine.postgres.value_checks import KnownTexts, Written
-from duckraft.engine.types import Column
-
-from .long_inserts import find_long_insert
-from .shapes import Shape, shape_of
-from .state import ClientState
-from .statements.copying import CopyIn, CopyOut
-from .statements.finding import find
-from .values import decode
+from .statement import Statement
+from .value_checks import KnownTexts, Written, with_digits
 
 if TYPE_CHECKING:
-    from duckraft.engine.catalog.model import Catalog
-    from duckraft.engine.dispatch.cached_plans import CachedPlan
-    from duckraft.engine.parser.search_path import SearchPath
-    from duckraft.engine.postgres.dialect.translation import Translation
+    from ..catalog.model import Catalog
+    from ..parser.search_path import SearchPath
+    from .dialect.translation import Translation
 
 _LEAVES_NOTHING = frozenset(
     {
@@ -74,8 +71,6 @@ _MAY_WRITE = re.compile(
 _LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
 """Has the engine leave a list of literals to DuckDB's parser."""
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
-_SEEN_OFTEN = 2
-"""From so many runs on, preparing for `cached_series.py` pays."""
 
 
 @dataclass(slots=True)
@@ -85,34 +80,25 @@ class Prepared:
     sql: its text. text: what the engine runs for it, whose SQL is DuckDB's. translation: how it came to that, if the
     client speaks another dialect. types: OIDs of its parameters, 0 for one that is not known yet.
     own: one of PostgreSQL's that the engine lacks. is_literal: it gives the same row each time. is_catalog: it is about
-    PostgreSQL's catalog. has_run: what it reads of that must be filled anew. shapes: of its rows, by the formats that
-    were asked for and the style of intervals.
-    runs: how often it was run. cached: the session's plan for it, as of its last run.
-    written: what it writes into columns that take less than DuckDB would say. may_repeat: False once it is known that
-    its runs cannot be put together (`repeated_inserts.py`).
+    PostgreSQL's catalog. has_run: what it reads of that must be filled anew.
+    written: what it writes into columns that take less than DuckDB would say.
     """
 
     sql: str
     text: str
     kind: StatementKind
     types: tuple[int, ...]
-    own: Statement | CopyIn | CopyOut | None = None
+    own: Statement | None = None
     described: Described | None = None
     is_literal: bool = False
     is_catalog: bool = False
     has_run: bool = False
-    shapes: dict[tuple[tuple[int, ...], bool], Shape] = field(default_factory=dict)
-    last_shape: tuple[object, Shape] | None = None
-    """The shape of its last run, after all that it was derived from."""
-    runs: int = 0
-    cached: CachedPlan | None = None
     translation: Translation | None = None
     written: Written | None = None
     source: str = ""
     """The client's text. `resolution` has made `sql` of it, when the session's search path was `path`."""
     path: SearchPath | None = None
     resolution: Translation | None = None
-    may_repeat: bool = True
     declared: tuple[int, ...] = ()
     """The parameter types that the client gave."""
     dialect: Dialect = Dialect.DUCKDB
@@ -121,7 +107,7 @@ class Prepared:
     session_state: tuple[object, ...] = ()
     """What else the translation depends on."""
 
-    def is_current(self, state: ClientState) -> bool:
+    def is_current(self, state: PostgresClient) -> bool:
         """Returns whether translating it again would give the same result, apart from the search path."""
         if self.catalog is None:
             return True
@@ -131,16 +117,39 @@ class Prepared:
         self.catalog = catalog
         return True
 
+    def forget_columns(self) -> None:
+        """Have it described anew."""
+        self.described = None
+
+    @property
+    def has_one_text(self) -> bool:
+        """Whether the engine gets `text` each time, whatever the values."""
+        return not (self.own or self.is_catalog or goes_by_values(self.sql) or NUMERIC in self.text)
+
     @property
     def query(self) -> str:
         """The text of a query, and nothing of any other statement."""
         return self.sql if self.kind is StatementKind.QUERY and self.own is None else ""
 
 
-class Preparer:
-    """Looks at the statements of one client. is_console: it is in the database `admin`."""
+_P = TypeVar("_P", bound=Prepared)
 
-    def __init__(self, state: ClientState, *, is_console: bool) -> None:
+
+class Preparer(Generic[_P]):
+    """It serves one client.
+
+    make: the class of its statements. find: recognizes the emulated ones. is_console: it is in the database `admin`.
+    """
+
+    def __init__(
+        self,
+        state: PostgresClient,
+        make: type[_P],
+        find: Callable[[str], Statement | None],
+        *,
+        is_console: bool,
+    ) -> None:
+        self._make, self._find = make, find
         self._state = state
         self._is_console = is_console
         self._texts = KnownTexts()
@@ -149,7 +158,7 @@ class Preparer:
 
     def prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
-    ) -> Prepared:
+    ) -> _P:
         """Look at one statement. values: as for `translated`. guards_all: as for `written`.
 
         Raises errors.Error if parameters are open and it could not run.
@@ -183,7 +192,7 @@ class Preparer:
             session.catch_up()
             self.has_caught_up = True
 
-    def renewed(self, prepared: Prepared) -> Prepared:
+    def renewed(self, prepared: _P) -> _P:
         """Returns the statement translated for the current definitions and search path. Raises errors.Error."""
         if self._is_console:
             return prepared
@@ -200,16 +209,16 @@ class Preparer:
 
     def _again(
         self,
-        prepared: Prepared,
+        prepared: _P,
         declared: Sequence[int],
         values: Sequence[Any] = (),
         *,
         guards_all: bool = False,
-    ) -> Prepared:
+    ) -> _P:
         with in_dialect(self._state.session.context, prepared.dialect):
             return self.prepare(prepared.source, declared, values, guards_all=guards_all)
 
-    def _has_same_names(self, prepared: Prepared) -> bool:
+    def _has_same_names(self, prepared: _P) -> bool:
         session = self._state.session
         if prepared.path is None and session.context.search_path is None:
             return True
@@ -220,12 +229,12 @@ class Preparer:
 
     def _prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
-    ) -> Prepared:
+    ) -> _P:
         short = with_first_row(sql)
         if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
             if listed is not None:
-                return Prepared(sql, sql, listed.kind, listed.types, listed)
+                return self._make(sql, sql, listed.kind, listed.types, listed)
         if short is not None and ZONED.search(sql) is None:
             # What other rows of literals can change is looked at in the whole text, and nothing else.
             one = self._prepare(short, declared)
@@ -233,17 +242,15 @@ class Preparer:
             if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
         sql = without_defaults(sql)
-        own = find(self._state, sql)
+        own = self._find(sql)
         if own is not None:
-            query = getattr(own, "query", "")
-            types = self._types(query, declared)[0] if query else ()
-            kind = own.kind if isinstance(own, Statement) else StatementKind.SETTING
-            return Prepared(sql, sql, kind, types, own)
+            types = self._types(own.query, declared)[0] if own.query else ()
+            return self._make(sql, sql, own.kind, types, own)
         if selects_literals(sql) and not declared:
-            return Prepared(sql, sql, StatementKind.QUERY, (), is_literal=True)
+            return self._make(sql, sql, StatementKind.QUERY, (), is_literal=True)
         kind = classify(sql).kind
         if kind is StatementKind.TRANSACTION:
-            return Prepared(sql, sql, kind, ())
+            return self._make(sql, sql, kind, ())
         text = translated(
             self._state.session.context,
             sql,
@@ -261,7 +268,7 @@ class Preparer:
             with translation.positions():
                 types, described = self._types(text := translation.text, declared, is_catalog)
         text = described.sql if described else text
-        return Prepared(
+        return self._make(
             sql,
             text,
             kind,
@@ -273,7 +280,51 @@ class Preparer:
             written=bounded,
         )
 
-    def for_this_run(self, prepared: Prepared, values: Sequence[Any] | None) -> Prepared:
+    def run(self, prepared: _P, values: list[Any] | None) -> Result:
+        """Run a statement other than transaction control. Raises errors.Error."""
+        while True:
+            with suppress(OutdatedTranslationError):
+                return self._attempt(self._for_this_run(prepared, values), values)
+
+    def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
+        try:
+            return self._run_translated(prepared, values)
+        except Error as error:
+            if prepared.translation is not None:
+                prepared.translation.relocate(error)
+            if prepared.resolution is not None:
+                prepared.resolution.relocate(error)
+            if prepared.written is not None:
+                raise prepared.written.told(error) from None
+            if prepared.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN):
+                raise named(error) from None
+            raise
+
+    def _run_translated(self, prepared: _P, values: list[Any] | None) -> Result:
+        own = prepared.own
+        text = with_digits(prepared.text, values)
+        is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
+        written = text if is_as_written else prepared.sql
+        if own is None and not prepared.is_catalog:
+            self._state.uses_tables = self._state.uses_tables or prepared.kind not in DEFINITIONS
+            session = self._state.session
+            if prepared.catalog is not None and prepared.kind in ABOUT_ROWS:
+                session.context.translated = Translated(text, prepared.catalog)
+            try:
+                return session.execute(text, values, arrow=self._state.takes_arrow, written=written)
+            finally:
+                session.context.translated = None
+        if own is None:
+            if prepared.has_run:
+                self._state.session.catch_up()
+                context = self._state.session.context
+                refresh(context.gateway, prepared.sql, context.connections.transactions.session)
+            result = self._state.session.execute(text, values, written=written)
+            prepared.has_run, result.columns = True, as_in_catalog(result.columns)
+            return result
+        return own.run(values)
+
+    def _for_this_run(self, prepared: _P, values: Sequence[Any] | None) -> _P:
         """Returns the statement to run for these values, which are checked against their columns.
 
         Raises errors.Error.
@@ -291,10 +342,10 @@ class Preparer:
         """The text that is run for a statement without parameters. Raises errors.Error."""
         return self.prepare(sql, ()).text
 
-    def _prepare_admin(self, sql: str) -> Prepared:
+    def _prepare_admin(self, sql: str) -> _P:
         """A statement in the database `admin`. Raises errors.Error for all but admin statements."""
         text = console.translated(sql) if sql else sql
-        return Prepared(sql, text, classify(text).kind, ())
+        return self._make(sql, text, classify(text).kind, ())
 
     def _types(
         self, text: str, declared: Sequence[int], is_catalog: bool = False
@@ -319,10 +370,8 @@ class Preparer:
             )
         return types
 
-    def known_columns(self, prepared: Prepared) -> tuple[Column, ...] | None:
+    def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
         """The columns of a statement, if they are known without running it or may be told only so."""
-        if isinstance(prepared.own, CopyIn | CopyOut):
-            return ()
         if prepared.own is not None:
             return prepared.own.describe()
         if prepared.described is None and prepared.kind in DML:
@@ -332,46 +381,16 @@ class Preparer:
         columns = prepared.described.columns
         return as_in_catalog(columns) if prepared.is_catalog and columns else columns
 
-    def notice_run(self, prepared: Prepared, formats: tuple[int, ...]) -> None:
-        """A statement has run. If the session has a cached plan for it, note what `cached_series.py` needs."""
-        session = self._state.session
-        plan = session.cached_plans.get(prepared.text)
-        prepared.runs += 1
-        if (
-            plan is None
-            or plan is prepared.cached
-            or prepared.runs < _SEEN_OFTEN
-            or not _has_one_text(prepared)
-        ):
-            return
-        prepared.cached = None
-        if plan.columns and not plan.is_query:
-            return  # Encoding a row may fail, and the write could not be left to `Backend.handle` then.
-        if plan.columns:
-            if prepared.described is None:
-                self.describe(prepared)
-            columns = self.known_columns(prepared) or ()
-            if _types_of(columns) != _types_of(plan.columns):
-                return
-            shape_of(self._state, prepared, columns, formats, keeps=True)
-        prepared.cached = plan
-
-    def describe(self, prepared: Prepared) -> None:
+    def describe(self, prepared: _P) -> None:
         declared = [duckdb_type(oid) for oid in prepared.types]
         prepared.described = self._state.session.describe(prepared.text, declared)
         prepared.text = prepared.described.sql
 
 
-def _session_state(state: ClientState) -> tuple[object, ...]:
+def _session_state(state: PostgresClient) -> tuple[object, ...]:
     """Returns what a translation depends on in the session. Temporary tables are not in the catalog."""
     context = state.session.context
     return state.rounds_numeric, context.temporaries and context.gateway.names_epoch
-
-
-def _has_one_text(prepared: Prepared) -> bool:
-    """Whether the engine gets `text` each time, whatever the values."""
-    is_own = prepared.own is not None or prepared.is_catalog
-    return not (is_own or goes_by_values(prepared.sql) or NUMERIC in prepared.text)
 
 
 def is_silent(prepared: Prepared) -> bool:
@@ -387,33 +406,15 @@ def leaves_nothing(prepared: Prepared) -> bool:
     return prepared.kind in _LEAVES_NOTHING
 
 
-def decoded(values: Sequence[bytes | None], types: Sequence[int], formats: Sequence[int]) -> list[Any]:
-    """The values of parameters. formats: none (all text), one for all, or one for each."""
-    if not formats:
-        formats = (0,) * len(values)
-    elif len(formats) == 1:
-        formats = tuple(formats) * len(values)
-    elif len(formats) != len(values):
-        raise OperationalError(
-            f"bind message has {len(formats)} parameter formats but {len(values)} parameters",
-            sqlstate="08P01",
-        )
-    return [
-        None if value is None else decode(value, oid, shape)
-        for value, oid, shape in zip(values, types, formats, strict=True)
-    ]
-
-
 def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:
     """Raise NotSupportedError if a statement gives other columns than the client was told when it was prepared."""
     told = prepared.described.columns if prepared.described is not None else None
-    if told is None or prepared.is_catalog or _types_of(told) == _types_of(columns):
+    if told is None or prepared.is_catalog or types_of(told) == types_of(columns):
         return
-    prepared.described = None
-    prepared.shapes.clear()
+    prepared.forget_columns()
     raise NotSupportedError("cached plan must not change result type", hint="Prepare the statement again.")
 
 
-def _types_of(columns: Sequence[Column]) -> list[str]:
+def types_of(columns: Sequence[Column]) -> list[str]:
     """Their types; a NUMERIC without a precision is one, whatever digits it has."""
     return ["NUMERIC" if is_unbounded(one.type) else one.type for one in columns]

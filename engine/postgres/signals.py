@@ -6,17 +6,13 @@ as in PostgreSQL. Leaves to others: calls inside of larger statements, which are
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from duckraft.engine.errors import Notice
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.lexer import Kind
-from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.statement import Statement
-from duckraft.engine.types import Column, Parameters
-
-if TYPE_CHECKING:
-    from ..state import ClientState
+from ..errors import Notice
+from ..gateway.results.result import Result
+from ..parser.lexer import Kind
+from ..parser.words import Words
+from ..types import Column, Parameters
+from .client import PostgresClient
+from .statement import Statement
 
 _COMMANDS = {"pg_cancel_backend": "CANCEL SESSION", "pg_terminate_backend": "KILL SESSION"}
 
@@ -24,7 +20,7 @@ _COMMANDS = {"pg_cancel_backend": "CANCEL SESSION", "pg_terminate_backend": "KIL
 class Signal(Statement):
     """Such a call. number: of the process, or the parameter `$1` (None) that has it."""
 
-    def __init__(self, state: ClientState, function: str, number: int | None, column: str) -> None:
+    def __init__(self, state: PostgresClient, function: str, number: int | None, column: str) -> None:
         self._state = state
         self._function = function
         self._number = number
@@ -53,7 +49,7 @@ class Signal(Statement):
         return True
 
 
-def find_signal(state: ClientState, sql: str) -> Statement | None:
+def find_signal(state: PostgresClient, sql: str) -> Statement | None:
     """The call in `sql`, if that is all of it; None for all others."""
     words = Words(sql, "")
     words.take("SELECT")

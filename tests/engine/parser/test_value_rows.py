@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.parser.literal_rows import with_first_row, without_rows
+from duckraft.engine.parser.value_rows import insert_head, rows_in, with_first_row, without_rows
 
 _MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
 
@@ -54,3 +54,25 @@ def test_other_texts_have_none(text: str) -> None:
 )
 def test_constants_are_all_alike(text: str, expected: str) -> None:
     assert without_rows(text) == expected
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "INSERT INTO t VALUES /* first */ (1) UNION ALL VALUES (2)",
+        "EXPLAIN INSERT INTO t VALUES (1)",
+        "WITH a AS (SELECT 1) INSERT INTO t VALUES (1)",
+        "INSERT INTO t /* VALUES (1) */ SELECT 2",
+        "INSERT INTO t VALUES /**/ (NULL) -- VALUES (1)",
+    ],
+)
+def test_a_list_that_is_only_a_part_of_the_statement_is_not_batched(text: str) -> None:
+    assert insert_head(text) is None
+
+
+@pytest.mark.parametrize(
+    ("row", "expected"),
+    [("?, ?", True), ("$1, $2", True), ("$2, $1", False), ("?, 1", False), ("?), (?", False)],
+)
+def test_a_row_of_parameters_has_them_in_order(row: str, expected: bool) -> None:
+    assert rows_in(f"/* load */ INSERT INTO t VALUES ({row});").are_parameters == expected

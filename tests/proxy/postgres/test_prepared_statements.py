@@ -13,9 +13,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client as Identity
 from duckraft.proxy.postgres import messages as m
 from tests.engine.executor.support import until
-
-from . import frames
-from .messaging import Client
+from tests.proxy.postgres import frames
+from tests.proxy.postgres.messaging import Client
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
 

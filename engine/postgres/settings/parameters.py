@@ -3,17 +3,15 @@
 Some mean something here, most are only kept and shown again, so that a client finds what it has set. A value that would
 change how PostgreSQL writes or reads something, and that duckraft does not have, is refused: a client that relies on it
 would read wrong values.
-Leaves to others: who has set what (`proxy/postgres/statements/session_settings.py`), the settings that the engine
-itself has.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 
-from ..errors import NotSupportedError, ProgrammingError
-from ..lazy import dataclass
+from ...errors import NotSupportedError
+from ...parser.setting_values import Values, boolean, is_on, matching, one_of
+from ...settings import SESSION_SETTINGS, Setting, by_name, invalid
 
 VERSION = "15.0"
 """The version of PostgreSQL whose protocol and dialect clients may count on."""
@@ -21,91 +19,24 @@ VERSION_NUMBER = "150000"
 ROUND_NUMERIC = "round_numeric"
 """The setting by which a `numeric` without a precision rounds a value that has too many decimals."""
 
-_INTEGER = re.compile(r"\s*([+-]?\d+(?:\.\d*)?)\s*([a-zA-Z]*)\s*")
-_UNITS = {
-    "memory": ("B", "kB", "MB", "GB", "TB"),
-    "time": ("us", "ms", "s", "min", "h", "d"),
-    "none": (),
-}
+
+_NUMBER = r"[+-]?\d+(?:\.\d*)?"
+_TEXT = Values("any text", lambda value, _: value)
+_NUMBERS = matching(_NUMBER, "a number")
+_SIZES = matching(rf"{_NUMBER}\s*(?-i:[kMGT]?B)?", "a number of B, kB, MB, GB or TB", str)
+_TIMES = matching(rf"{_NUMBER}\s*(?-i:us|ms|s|min|h|d)?", "a number of us, ms, s, min, h or d")
 
 
-@dataclass(frozen=True, slots=True)
-class KnownSetting:
-    """A setting that the proxy keeps.
-
-    default: its value where nobody has set it. checked: the value as it is kept, from what was given; raises
-    errors.Error. reported: whether clients are told when it changes (ParameterStatus). fixed: nobody can set it.
-    """
-
-    name: str
-    default: str
-    checked: Callable[[str], str]
-    reported: bool = False
-    fixed: bool = False
+def _fixed(name: str, value: str, *, is_reported: bool = False) -> Setting:
+    return Setting(name, value, _TEXT, is_reported=is_reported, is_fixed=True)
 
 
-def invalid(name: str, value: str, hint: str | None = None) -> ProgrammingError:
-    """That a setting does not take this value."""
-    return ProgrammingError(f'invalid value for parameter "{name}": "{value}"', sqlstate="22023", hint=hint)
+def _one_of(name: str, *values: str, missing: tuple[str, ...] = (), is_reported: bool = False) -> Setting:
+    """The first value is the default."""
+    return Setting(name, values[0], one_of(*values, unsupported=missing), is_reported=is_reported)
 
 
-def boolean(name: str, value: str) -> str:
-    """`on` or `off`, from any way in which PostgreSQL writes it. Raises ProgrammingError."""
-    folded = value.strip().lower()
-    if folded in ("on", "1") or (
-        folded and folded != "o" and any(word.startswith(folded) for word in ("true", "yes"))
-    ):
-        return "on"
-    if folded in ("off", "of", "0") or (folded and any(word.startswith(folded) for word in ("false", "no"))):
-        return "off"
-    raise ProgrammingError(f'parameter "{name}" requires a Boolean value', sqlstate="22023")
-
-
-def _boolean(name: str, default: str, *, reported: bool = False) -> KnownSetting:
-    return KnownSetting(name, default, lambda value: boolean(name, value), reported)
-
-
-def _text(name: str, default: str, *, reported: bool = False) -> KnownSetting:
-    return KnownSetting(name, default, lambda value: value, reported)
-
-
-def _fixed(name: str, value: str, *, reported: bool = False) -> KnownSetting:
-    def refuse(_: str) -> str:
-        raise ProgrammingError(f'parameter "{name}" cannot be changed', sqlstate="55P02")
-
-    return KnownSetting(name, value, refuse, reported, fixed=True)
-
-
-def _number(name: str, default: str, units: str = "none") -> KnownSetting:
-    def checked(value: str) -> str:
-        found = _INTEGER.fullmatch(value)
-        if found is None or (found.group(2) and found.group(2) not in _UNITS[units]):
-            hint = (
-                f"Valid units for this parameter are {', '.join(_UNITS[units])}." if _UNITS[units] else None
-            )
-            raise invalid(name, value, hint)
-        return value.strip()
-
-    return KnownSetting(name, default, checked)
-
-
-def _one_of(name: str, *values: str, missing: tuple[str, ...] = (), reported: bool = False) -> KnownSetting:
-    """A setting with some values, the first the default. missing: those that PostgreSQL has besides."""
-
-    def checked(value: str) -> str:
-        folded = value.strip().lower()
-        if folded in missing:
-            raise NotSupportedError(
-                f'the value "{folded}" of "{name}" is not supported', hint=f"Use {' or '.join(values)}."
-            )
-        if folded not in values:
-            raise invalid(name, value, f"Available values: {', '.join(values)}.")
-        return folded
-
-    return KnownSetting(name, values[0], checked, reported)
-
-
-def _client_encoding(value: str) -> str:
+def _client_encoding(value: str, _name: str) -> str:
     # As PostgreSQL reads it: some clients send it in quotes.
     folded = "".join(character for character in value.lower() if character.isalnum())
     if folded in ("utf8", "unicode", "sqlascii", "auto"):
@@ -117,7 +48,7 @@ def _client_encoding(value: str) -> str:
     )
 
 
-def _date_style(value: str) -> str:
+def _date_style(value: str, _name: str) -> str:
     """`ISO, MDY` and the like. The order of day and month is kept; dates are read and written as ISO 8601 has them."""
     order = "MDY"
     for word in re.split(r"[,\s]+", value.strip().lower()):
@@ -137,8 +68,8 @@ def _date_style(value: str) -> str:
     return f"ISO, {order}"
 
 
-def _strings(value: str) -> str:
-    if boolean("standard_conforming_strings", value) == "off":
+def _strings(value: str, _name: str) -> str:
+    if not is_on("standard_conforming_strings", value):
         raise NotSupportedError(
             "standard_conforming_strings cannot be turned off", hint="Write a string with escapes as E'…'."
         )
@@ -146,27 +77,31 @@ def _strings(value: str) -> str:
 
 
 _MEANING = (
-    KnownSetting("client_encoding", "UTF8", _client_encoding, reported=True),
-    KnownSetting("DateStyle", "ISO, MDY", _date_style, reported=True),
-    KnownSetting("standard_conforming_strings", "on", _strings, reported=True),
+    Setting("client_encoding", "UTF8", Values("UTF8", _client_encoding), is_reported=True),
+    Setting("DateStyle", "ISO, MDY", Values("ISO, MDY", _date_style), is_reported=True),
+    Setting("standard_conforming_strings", "on", Values("on", _strings), is_reported=True),
     _one_of(
-        "IntervalStyle", "postgres", "iso_8601", missing=("postgres_verbose", "sql_standard"), reported=True
+        "IntervalStyle",
+        "postgres",
+        "iso_8601",
+        missing=("postgres_verbose", "sql_standard"),
+        is_reported=True,
     ),
-    _boolean(ROUND_NUMERIC, "off"),
+    Setting(ROUND_NUMERIC, "off", boolean()),
     _one_of("bytea_output", "hex", missing=("escape",)),
-    _text("application_name", "", reported=True),
+    Setting("application_name", "", _TEXT, is_reported=True),
     _one_of("role", "none"),
-    _number("extra_float_digits", "1"),
+    Setting("extra_float_digits", "1", _NUMBERS),
     _one_of("session_replication_role", "origin", missing=("replica", "local")),
 )
 _FIXED = (
-    _fixed("server_version", VERSION, reported=True),
+    _fixed("server_version", VERSION, is_reported=True),
     _fixed("server_version_num", VERSION_NUMBER),
-    _fixed("server_encoding", "UTF8", reported=True),
-    _fixed("integer_datetimes", "on", reported=True),
-    _fixed("is_superuser", "on", reported=True),
-    _fixed("session_authorization", "duckraft", reported=True),
-    _fixed("in_hot_standby", "off", reported=True),
+    _fixed("server_encoding", "UTF8", is_reported=True),
+    _fixed("integer_datetimes", "on", is_reported=True),
+    _fixed("is_superuser", "on", is_reported=True),
+    _fixed("session_authorization", "duckraft", is_reported=True),
+    _fixed("in_hot_standby", "off", is_reported=True),
     _fixed("max_identifier_length", "63"),
     _fixed("max_function_args", "100"),
     _fixed("max_index_keys", "32"),
@@ -219,15 +154,15 @@ _OFF_BY_DEFAULT = (
 )
 _KEPT = (
     *(
-        _boolean(name, "on")
+        Setting(name, "on", boolean())
         for name in _ON_BY_DEFAULT
     ),
     *(
-        _boolean(name, "off")
+        Setting(name, "off", boolean())
         for name in _OFF_BY_DEFAULT
     ),
     *(
-        _number(name, default, "memory")
+        Setting(name, default, _SIZES)
         for name, default in (
             ("work_mem", "4MB"),
             ("maintenance_work_mem", "64MB"),
@@ -237,7 +172,7 @@ _KEPT = (
         )
     ),
     *(
-        _number(name, default, "time")
+        Setting(name, default, _TIMES)
         for name, default in (
             ("idle_session_timeout", "0"),
             ("deadlock_timeout", "1s"),
@@ -249,7 +184,7 @@ _KEPT = (
         )
     ),
     *(
-        _number(name, default)
+        Setting(name, default, _NUMBERS)
         for name, default in (
             ("tcp_keepalives_count", "0"),
             ("default_statistics_target", "100"),
@@ -270,7 +205,7 @@ _KEPT = (
         )
     ),
     *(
-        _text(name, default)
+        Setting(name, default, _TEXT)
         for name, default in (
             ("lc_messages", "C"),
             ("lc_monetary", "C"),
@@ -304,5 +239,5 @@ _KEPT = (
     _one_of("default_toast_compression", "pglz", "lz4"),
 )  # fmt: skip
 
-KNOWN = {setting.name.lower(): setting for setting in (*_MEANING, *_FIXED, *_KEPT)}
-"""By folded name."""
+KNOWN = SESSION_SETTINGS | by_name(*_MEANING, *_FIXED, *_KEPT)
+"""These are all the settings of a PostgreSQL client, apart from DuckDB's."""

@@ -7,19 +7,14 @@ judges it.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import NotSupportedError, ProgrammingError
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.lexer import Kind, Lexeme
-from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.statement import Statement, refuse_parameters
-from duckraft.engine.types import Column, Parameters, quote_identifier, quote_string
-
-from .session_settings import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE
-
-if TYPE_CHECKING:
-    from ..state import ClientState
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.results.result import Result
+from ...parser.lexer import Kind, Lexeme
+from ...parser.words import Words
+from ...types import Column, Parameters, quote_identifier, quote_string
+from ..statement import Statement, refuse_parameters
+from .session_values import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE, ConfiguredClient
 
 _ENGINES_SCOPES = ("GLOBAL", "VARIABLE")
 _SET_USAGE = "SET [SESSION | LOCAL] name = value"
@@ -42,7 +37,7 @@ class Change(Statement):
 class Show(Statement):
     """SHOW of one setting, with a value."""
 
-    def __init__(self, state: ClientState, name: str) -> None:
+    def __init__(self, state: ConfiguredClient, name: str) -> None:
         self._state = state
         self._name = name
 
@@ -63,7 +58,7 @@ class Show(Statement):
 class ShowAll(Statement):
     """SHOW ALL."""
 
-    def __init__(self, state: ClientState) -> None:
+    def __init__(self, state: ConfiguredClient) -> None:
         self._state = state
 
     def describe(self) -> tuple[Column, ...]:
@@ -78,7 +73,7 @@ class ShowAll(Statement):
         return Result(self.describe(), "SHOW", rows=rows, rowcount=len(rows))
 
 
-def find_set(state: ClientState, sql: str) -> Statement | None:
+def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
     """The SET in `sql`; None if it is the engine's. Raises ProgrammingError."""
     words = Words(sql, _SET_USAGE)
     words.expect("SET")
@@ -113,7 +108,7 @@ def find_set(state: ClientState, sql: str) -> Statement | None:
     return _set(state, name, values, local=local)
 
 
-def find_pragma(state: ClientState, sql: str) -> Statement | None:
+def find_pragma(state: ConfiguredClient, sql: str) -> Statement | None:
     """A PRAGMA that sets what SET sets, in DuckDB's words; None for every other."""
     words = Words(sql, "PRAGMA name = value")
     words.expect("PRAGMA")
@@ -123,7 +118,7 @@ def find_pragma(state: ClientState, sql: str) -> Statement | None:
     return _set(state, name, _values(words), local=False)
 
 
-def find_reset(state: ClientState, sql: str) -> Statement | None:
+def find_reset(state: ConfiguredClient, sql: str) -> Statement | None:
     """The RESET in `sql`; None if it is the engine's. Raises ProgrammingError."""
     words = Words(sql, "RESET name, or RESET ALL")
     words.expect("RESET")
@@ -140,7 +135,7 @@ def find_reset(state: ClientState, sql: str) -> Statement | None:
     return Change("RESET", lambda: state.settings.reset(name))
 
 
-def find_show(state: ClientState, sql: str) -> Statement | None:
+def find_show(state: ConfiguredClient, sql: str) -> Statement | None:
     """The SHOW in `sql`; None if it is the engine's, such as SHOW TABLES. Raises ProgrammingError."""
     words = Words(sql, "SHOW name, or SHOW ALL")
     words.expect("SHOW")
@@ -163,7 +158,7 @@ def unknown_setting(name: str) -> ProgrammingError:
     return ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
 
 
-def get_value(state: ClientState, name: str) -> str | None:
+def get_value(state: ConfiguredClient, name: str) -> str | None:
     """What `current_setting` gives; None if there is no such setting. Raises errors.Error."""
     if state.settings.knows(name):
         return state.settings.get(name)
@@ -171,7 +166,7 @@ def get_value(state: ClientState, name: str) -> str | None:
     return next((value for (value,) in state.run(query, [name]).fetchall()), None)
 
 
-def set_value(state: ClientState, name: str, value: str | None, *, local: bool) -> str | None:
+def set_value(state: ConfiguredClient, name: str, value: str | None, *, local: bool) -> str | None:
     """What `set_config` does; gives the new value. value: None for the default. Raises errors.Error."""
     values = None if value is None else [value]
     if name.lower() in ("role", "session_authorization"):
@@ -193,7 +188,7 @@ def _name(words: Words) -> str:
     return ".".join(words.qualified_name())
 
 
-def _set(state: ClientState, name: str, values: list[str] | None, *, local: bool) -> Statement:
+def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local: bool) -> Statement:
     """values: None for the default."""
     if values is None:
         return Change("SET", lambda: state.settings.reset(name, local=local))
@@ -201,13 +196,13 @@ def _set(state: ClientState, name: str, values: list[str] | None, *, local: bool
     return Change("SET", lambda: state.settings.set(name, text, local=local))
 
 
-def _set_path(state: ClientState, values: list[str] | None, *, local: bool) -> Statement:
+def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool) -> Statement:
     if values is not None:
         values = [f'"{value}"' if value in ("$user", "") else value for value in values]
     return _set(state, SEARCH_PATH, values, local=local)
 
 
-def _set_role(state: ClientState, words: Words) -> Statement:
+def _set_role(state: ConfiguredClient, words: Words) -> Statement:
     """SET ROLE and SET SESSION AUTHORIZATION: to who is logged in already."""
     if not words.take("="):
         words.take("TO")
@@ -215,14 +210,14 @@ def _set_role(state: ClientState, words: Words) -> Statement:
     return Change("SET", state.check_usable)
 
 
-def _check_role(state: ClientState, values: list[str] | None) -> None:
+def _check_role(state: ConfiguredClient, values: list[str] | None) -> None:
     """Raise NotSupportedError unless the role is that of who is logged in, or none."""
     own = state.settings.get("session_authorization")
     if values is not None and values not in (["none"], [own]):
         raise NotSupportedError("a session cannot change its role", hint="Log in as the other user.")
 
 
-def _set_transaction(state: ClientState, name: str, values: list[str] | None) -> Statement:
+def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | None) -> Statement:
     value = ", ".join(values or [])
     if name == "transaction_read_only":
         value = "READ ONLY" if value.lower() in ("on", "true", "yes", "1") else "READ WRITE"

@@ -1,0 +1,33 @@
+"""This module recognizes the statements of PostgreSQL that DuckDB lacks, and that need nothing of the wire protocol."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from .ddl.do_block import find_do
+from .ddl.recognition import find_ddl
+from .settings.session_values import ConfiguredClient
+from .settings.set_config import find_set_config
+from .settings.statements import find_pragma, find_reset, find_set, find_show
+from .signals import find_signal
+from .statement import Statement
+
+_OF_SETTINGS = {"SET": find_set, "PRAGMA": find_pragma, "RESET": find_reset, "SHOW": find_show}
+_ABOUT = re.compile(r"\b(?:set_config|current_setting|(pg_(?:cancel|terminate)_backend))\b", re.IGNORECASE)
+
+
+def find_emulated(
+    client: ConfiguredClient, verb: str, sql: str, find_nested: Callable[[str], Statement | None]
+) -> Statement | None:
+    """Return the emulation of a statement, or None if it needs none. find_nested: for the steps of a DO block.
+
+    Raises errors.Error for a statement that is malformed or not supported.
+    """
+    if verb == "DO":
+        return find_do(client, sql, find_nested)
+    if verb in _OF_SETTINGS:
+        return _OF_SETTINGS[verb](client, sql)
+    if verb == "SELECT" and (about := _ABOUT.search(sql)) is not None:
+        return find_signal(client, sql) if about[1] else find_set_config(client, sql)
+    return find_ddl(client, verb, sql)

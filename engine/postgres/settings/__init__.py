@@ -1,0 +1,1 @@
+"""This package gives settings PostgreSQL's names, statements and transactional behavior."""
