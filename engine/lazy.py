@@ -10,6 +10,7 @@ Leaves to others: finding the mistakes that compiling would have found (mypy, an
 from __future__ import annotations
 
 import dataclasses
+import functools
 import re
 import sys
 from collections.abc import Callable, Mapping
@@ -170,3 +171,18 @@ def _initializer(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, fr
     types = {name: made.__annotations__[name] for name, field in fields.items() if field.init}
     function.__annotations__ = {**types, "return": None}
     return function
+
+
+class cached_property(functools.cached_property[_T]):  # noqa: N801
+    """This is `functools.cached_property` without the lock that all instances share before Python 3.12.
+
+    With that lock, one session that parses a long statement would stall all others.
+    """
+
+    if not TYPE_CHECKING:
+
+        def __get__(self, instance, _owner=None):
+            if instance is None:
+                return self
+            value = instance.__dict__[self.attrname] = self.func(instance)
+            return value

@@ -221,7 +221,7 @@ def needs_whole_client(file: File) -> Iterator[str]:
 
 
 def reads_a_statement_again(file: File) -> Iterator[str]:
-    """Behind the session a statement is a value, which knows what it is."""
+    """Behind the session a statement is a value, which knows what it is. Two parsers have a single caller."""
     if file.path.startswith(
         tuple(
             f"engine/{name}/"
@@ -229,7 +229,8 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
         )
     ):
         yield from file.lines_with(
-            r"\bclassify\(|(name_of_target|parse_(explain|transaction|lock))\(statement\.text\)"
+            r"\bclassify\(|\b(significant|Reader|Words|name_of_target|object_name|match|search"
+            r"|parse_(?!access|alter_type)\w+)\(statement\.(numbered\.)?(text|written)\b"
         )
 
 

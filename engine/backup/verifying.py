@@ -18,7 +18,7 @@ from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..gateway.gateway import Gateway
 from ..gateway.names import REPLACEMENT
 from ..gateway.services.backups import Verification
-from ..parser.lexer import significant
+from ..parser.mentions import identifiers
 from ..parser.timestamps import datetime_of
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.checksum import Checksums, TablePart
@@ -91,7 +91,7 @@ def _unsettled(catalog: Catalog) -> set[str]:
         if name.endswith(REPLACEMENT):
             names |= {name, name.removesuffix(REPLACEMENT)}
     for _, statements in () if catalog.pending is None else catalog.pending.statements:
-        names |= {lexeme.identifier.lower() for sql in statements for lexeme in significant(sql)}
+        names |= {name for sql in statements for name in identifiers(sql)}
     return names
 
 

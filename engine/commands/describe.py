@@ -24,15 +24,12 @@ from ..executor.prepared_statements import shard_of_target
 from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
 from ..lazy import dataclass
-from ..parser.advisory import parse_advisory
-from ..parser.brackets import outermost
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.edits import with_parameters_replaced
-from ..parser.explain import parse_explain
 from ..parser.fingerprint import number_parameters
-from ..parser.lexer import Kind, Lexeme, scan, significant
-from ..parser.locking import LockResource, parse_lock, without_row_locks
-from ..parser.names import name_at
+from ..parser.lexer import Kind, scan, significant
+from ..parser.locking import LockResource, without_row_locks
+from ..parser.returning import returned_query
 from ..parser.statement import Statement
 from ..parser.uniform_rows import with_unlike_rows
 from ..parser.writable_ctes import as_queries, changes_within, with_common
@@ -107,13 +104,12 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     declared: the DuckDB types that are known of parameters, by their number; None for one that is not. Raises
     errors.Error if the statement could not run.
     """
-    given = Statement(sql)
-    statement = given.in_words(number_parameters(given.text))
+    statement = Statement(sql).numbered
     text, kind = statement.text, statement.kind
     count = max(parameter_count(text), len(declared))
     known = [*declared, *[None] * (count - len(declared))]
     if kind not in QUERIES | ROW_WRITES:
-        return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, text, kind))
+        return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, statement))
     _type_changes_within(context, text, known)
     asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
@@ -182,30 +178,30 @@ def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
     return asked
 
 
-def _told(context: Context, text: str, kind: StatementKind) -> tuple[Column, ...] | None:
+def _told(context: Context, statement: Statement) -> tuple[Column, ...] | None:
     """The columns of what is neither a query nor a change; None if only running it tells, which does no harm then."""
+    text, kind = statement.text, statement.kind
     match kind:
         case StatementKind.ADMIN:
             from ..admin import registry  # Late: no other statement needs it.
 
             return registry.columns_of(text)
         case StatementKind.EXPLAIN:
-            return (Column("plan", "JSON" if parse_explain(text).format == "json" else "VARCHAR"),)
+            return (Column("plan", "JSON" if statement.explain.format == "json" else "VARCHAR"),)
         case StatementKind.ADVISORY:
-            call = parse_advisory(text)
+            call = statement.advisory
             return None if call is None else (call.result,)
         case StatementKind.LOCK:
-            lock = parse_lock(text)
+            lock = statement.lock
             return (TOKEN,) if isinstance(lock, LockResource) and lock.ttl_ms is not None else ()
         case StatementKind.PREPARED:
-            return _told_of_prepared(context, significant(text))
+            return _told_of_prepared(context, statement)
     return () if kind in _SILENT else None
 
 
-def _told_of_prepared(context: Context, lexemes: list[Lexeme]) -> tuple[Column, ...] | None:
+def _told_of_prepared(context: Context, statement: Statement) -> tuple[Column, ...] | None:
     """Those of the statement that an EXECUTE runs; PREPARE and DEALLOCATE have none."""
-    name = lexemes[1].identifier.lower() if len(lexemes) > 1 and lexemes[0].upper == "EXECUTE" else ""
-    prepared = context.prepared.get(name)
+    prepared = context.prepared.get(statement.executed_name)
     if prepared is None:
         return ()
     return describe(context, _with_numbers(prepared.sql, prepared.parameters)).columns
@@ -479,8 +475,7 @@ def _columns(
 ) -> tuple[Column, ...] | None:
     text = _with_nulls(sql, types)
     if kind in ROW_WRITES:
-        returned = _returned(text)
-        if returned is None:
+        if (returned := returned_query(text)) is None:
             return ()
         rows = duck.rows(connection, f"DESCRIBE {returned}")
         return tuple(Column(str(row[0]), str(row[1])) for row in rows)
@@ -489,51 +484,3 @@ def _columns(
         return None
     rows = duck.rows(connection, f"DESCRIBE {text}")
     return tuple(Column(str(row[0]), str(row[1])) for row in rows)
-
-
-def _returned(sql: str) -> str | None:
-    """A query with the columns of a change's RETURNING; None if it has none."""
-    lexemes = significant(sql)
-    at = max((at for at in outermost(lexemes) if lexemes[at].upper == "RETURNING"), default=None)
-    if at is None:
-        return None
-    return f"SELECT {sql[lexemes[at].end :]} FROM {_target(sql, lexemes)}"
-
-
-_VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
-_BEFORE_TARGET = _VERBS | {"INTO", "FROM", "OR", "REPLACE", "IGNORE"}
-_BEHIND_TARGET = frozenset(
-    {
-        "SET",
-        "VALUES",
-        "SELECT",
-        "WHERE",
-        "USING",
-        "DEFAULT",
-        "BY",
-        "ON",
-        "RETURNING",
-        "FROM",
-        "WITH",
-        "OVERRIDING",
-    }
-)
-
-
-def _target(sql: str, lexemes: list[Lexeme]) -> str:
-    """The name of the table that a change is about, with its alias."""
-    for index in outermost(lexemes):
-        if lexemes[index].upper in _VERBS:
-            while lexemes[index].upper in _BEFORE_TARGET:
-                index += 1
-            found = name_at(lexemes, index)
-            if found is None:
-                break
-            behind = lexemes[found[1]] if found[1] < len(lexemes) else None
-            if behind is not None and behind.upper == "AS" and found[1] + 1 < len(lexemes):
-                behind = lexemes[found[1] + 1]
-            has_alias = behind is not None and behind.kind in (Kind.WORD, Kind.QUOTED)
-            if behind is not None and has_alias and behind.upper not in _BEHIND_TARGET:
-                return sql[lexemes[index].start : behind.end]
-            return sql[lexemes[index].start : lexemes[found[1] - 1].end]
-    raise ProgrammingError("statement has no target table", sqlstate="42601", position=1)

@@ -29,8 +29,7 @@ from ..gateway.results.row_source import BATCH_ROWS
 from ..gateway.services.access_control import EMBEDDED
 from ..gateway.shards.binding import attached_sql
 from ..parser.classify import DDL, DML, StatementKind
-from ..parser.clauses import parse_create_table
-from ..parser.explain import AS_SQL, ExplainParts, parse_explain
+from ..parser.explain import AS_SQL, ExplainParts
 from ..parser.fingerprint import number_parameters
 from ..parser.locking import without_row_locks
 from ..parser.statement import Statement
@@ -55,18 +54,17 @@ _WITHOUT_PLAN = DDL | {
 def explain(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """EXPLAIN: the plan as lines of text, or as one value in another format; with ANALYZE also what running it cost."""
     sql = statement.text
-    parts = parse_explain(sql)
+    parts = statement.explain
     executed = prepared_statements.unfolded(context, sql, parts.body_start, parameters)
     if executed is not None:
         return context.run(*executed)
-    body = sql[parts.body_start :]
-    inner = Statement(body)
+    inner = statement.explained
     if inner.kind is StatementKind.EMPTY:
         raise ProgrammingError("EXPLAIN requires a statement", sqlstate="42601", position=len(sql) + 1)
     if parts.format == AS_SQL:
         return _explain_as_sql(context, sql, parameters)
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
-        query = with_rowids(context, without_row_locks(body))
+        query = with_rowids(context, without_row_locks(inner.text))
         return _explain_query(context, query, parameters, parts)
     if inner.kind in DML:
         with part_of_statement(parts.body_start):
@@ -95,7 +93,7 @@ def _explain_other(
 ) -> Result:
     """A statement that has no plan of its own: what it is, and with ANALYZE how long it took."""
     if statement.kind is StatementKind.CREATE_TABLE:
-        create = parse_create_table(statement.text)
+        create = statement.create_table
         if create.query is not None and not parts.analyze:
             return _explain_query(
                 context, create.query, parameters, replace(parts, body_start=create.query_start)
@@ -278,10 +276,9 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
     executed = prepared_statements.unfolded(context, statement.text, statement.body_start, parameters)
     if executed is not None:
         return context.run(*executed)
-    body = statement.text[statement.body_start :]
-    inner = Statement(body)
+    inner = statement.explained
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
-        body = without_row_locks(body)
+        body = without_row_locks(inner.text)
         check_binds(context, body, statement.body_start, parameters)
         routes = list(plan_anew(context, body, parameters).routes)
     else:

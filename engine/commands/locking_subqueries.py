@@ -22,7 +22,6 @@ from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
-from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind
 from ..parser.locking import locking_subquery
 from ..parser.names import name_at
@@ -47,12 +46,12 @@ _Edit = tuple[int, int, str]
 def has_locking_subquery(statement: Statement) -> bool:
     """Whether `run_locking_subquery` takes a statement."""
     text = statement.written
-    return ")" in text and statement.kind in _KINDS and locking_subquery(Reader(text)) is not None
+    return ")" in text and statement.kind in _KINDS and locking_subquery(statement.reader) is not None
 
 
 def run_locking_subquery(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run the first such subquery, and then the statement with its rows. Raises errors.Error."""
-    reader = Reader(number_parameters(statement.text))
+    reader = statement.numbered.reader
     check_parameters(reader.text, parameters)
     opening, closing = locking_subquery(reader) or (0, 0)
     query = with_common(

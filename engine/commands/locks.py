@@ -20,8 +20,7 @@ from ..gateway.composed import Composed
 from ..gateway.connections.table_locks import DdlScope, FindUses
 from ..gateway.participants.markers import FOR_DDL, is_coordinator
 from ..gateway.results.result import Result
-from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope, parse_advisory
-from ..parser.fingerprint import number_parameters
+from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope
 from ..parser.locking import LockResource, LockTable, TableMode, UnlockResource, parse_lock
 from ..parser.reader import Piece
 from ..parser.statement import Statement
@@ -88,7 +87,7 @@ def with_token(context: Context, sql: str) -> str:
 
 def advisory(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """`SELECT pg_advisory_lock(42)` and its like. Raises errors.Error."""
-    call = parse_advisory(number_parameters(statement.text))
+    call = statement.numbered.advisory
     if call is None:
         return queries.run_query(context, statement, parameters)
     if call.action is AdvisoryAction.UNLOCK_ALL:

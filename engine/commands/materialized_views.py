@@ -26,7 +26,7 @@ from ..gateway.services.sessions import Client
 from ..gateway.shards.names import user_table
 from ..parser.bodies import qualified
 from ..parser.clauses import parse_sort_change
-from ..parser.materialized import ViewStatement, parse_view_statement
+from ..parser.materialized import ViewStatement
 from ..parser.sort_keys import SortKey, sort_key_text
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
@@ -35,7 +35,7 @@ from .ddl.table_options import check_is_query
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """A statement whose kind is MATERIALIZED. Raises errors.Error."""
-    parsed = parse_view_statement(statement.text)
+    parsed = statement.materialized_view
     if parameters:
         raise NotSupportedError("materialized views may not be defined using bound parameters")
     catch_up(context)

@@ -19,7 +19,6 @@ from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
 from ..parser.isolation import Isolation
-from ..parser.lexer import first_word, significant
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
@@ -75,10 +74,9 @@ def _is_kept(context: Context, parsed: Configuration) -> bool:
     return True
 
 
-def shown(context: Context, sql: str) -> Result | None:
+def shown(context: Context, statement: Statement) -> Result | None:
     """`SHOW name` of a setting of our own, or of transactions; None for every other statement."""
-    lexemes = significant(sql) if first_word(sql) == "SHOW" else []
-    words = [lexeme.identifier.lower() for lexeme in lexemes[1:] if lexeme.text != ";"]
+    words = [word.lower() for word in statement.operands] if statement.verb == "SHOW" else []
     if len(words) == 1 and words[0] in READABLE and words[0] != "archive":  # That is a list, too.
         one = READABLE[words[0]]
         values = context.gateway.own_settings if one.is_global else context.own_settings

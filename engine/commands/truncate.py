@@ -13,20 +13,18 @@ from ..executor.dml import changes
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..parser.statement import Statement
-from ..parser.table_lists import restarts_identity
-from ..parser.words import Words
 from ..types import Parameters, quote_identifier
 from .ddl.definitions import changing_definitions
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run it. In a transaction the sequences begin anew for its next statement, and ROLLBACK undoes that."""
-    if not restarts_identity(statement.text):
+    if not statement.restarts_identity:
         return changes.change(context, statement, parameters)
     from ..executor.dml.dml import truncated_tables  # Late: it needs the planner.
 
     gateway = context.gateway
-    tables = truncated_tables(gateway, statement.text)
+    tables = truncated_tables(gateway, statement)
     if context.connections.transactions.explicit is None:
         result = changes.change(context, statement, parameters)
         with gateway.write_lock, suppress(Error):  # One that cannot begin anew now goes on, which is a gap.
@@ -48,7 +46,7 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
 
     gateway = context.gateway
     for sequence in restarted_sequences(gateway, tables):
-        change_options(gateway, context.connections, sequence, Words("RESTART", ""))
+        change_options(gateway, context.connections, sequence, [("RESTART", None)])
 
 
 def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:

@@ -16,7 +16,6 @@ from ..gateway.home import HOME
 from ..gateway.results.result import Result, columns_of
 from ..parser.classify import OF_THE_MOMENT, StatementKind
 from ..parser.copy_to import parse_copy_to
-from ..parser.lexer import first_word, significant
 from ..parser.maintenance import Maintenance
 from ..parser.show import parse_shown_list
 from ..parser.statement import Statement
@@ -30,7 +29,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     if statement.kind is StatementKind.ATTACHMENT:
-        paths.check_is_not_current(context, significant(sql))
+        paths.check_is_not_current(context, statement)
         context.gateway.has_foreign_functions = True
     if statement.kind is StatementKind.COPY_TO:
         from .files.parquet_output import copy_exactly  # Late: most sessions write no files.
@@ -142,13 +141,13 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
         )
 
 
-def called(context: Context, sql: str) -> Result | None:
+def called(context: Context, statement: Statement) -> Result | None:
     """A CALL that concerns more than the gateway's own memory; None for every other statement."""
-    lexemes = significant(sql) if first_word(sql) == "CALL" else []
-    name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
-    if name in ("enable_profiling", "disable_profiling"):
-        return profiling.call(context, sql, lexemes)
-    if name and database_maintenance(Statement(sql)):
+    if (call := statement.call) is None:
+        return None
+    if call.function in ("enable_profiling", "disable_profiling"):
+        return profiling.call(context, statement.text, call)
+    if call.function and database_maintenance(statement):
         context.gateway.transactions.checkpoint()
         return Result((), "CALL")
     return None

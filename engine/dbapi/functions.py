@@ -19,8 +19,9 @@ from ..errors import NotSupportedError
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.lexer import significant
+from ..parser.mentions import references_in
 from ..parser.names import folded
-from ..parser.references import Sort, references
+from ..parser.references import Sort
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
@@ -75,7 +76,7 @@ class Functions:
         statement = Statement(sql)
         if statement.kind is not StatementKind.CREATE_DEFINITION or statement.is_temporary:
             return
-        for called in references(significant(sql)).names:
+        for called in references_in(sql).names:
             name = called.name[-1]
             if called.sort is Sort.FUNCTION and folded(name) in self.owners:
                 raise NotSupportedError(

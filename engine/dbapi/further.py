@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..errors import NotSupportedError
-from ..parser.lexer import significant
-from ..parser.references import Sort, references
+from ..parser.mentions import references_in
+from ..parser.references import Sort
 from ..storage import type_makers
 from ..storage.type_makers import DuckDBPyType
 from ..types import quote_string
@@ -113,7 +113,7 @@ class Further(Sources):
 
     def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:
         """The tables and views that a query names, whether they are there or not."""
-        tables = (one.name for one in references(significant(query)).names if one.sort is Sort.RELATION)
+        tables = (one.name for one in references_in(query).names if one.sort is Sort.RELATION)
         return {".".join(name) if qualified else name[-1] for name in tables}
 
     dtype: Any = sqltype

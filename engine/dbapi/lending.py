@@ -19,7 +19,6 @@ from ..gateway.connections.transport import arrived, leaving
 from ..gateway.results.result import columns_of
 from ..gateway.results.row_source import ARROW_BATCH_ROWS
 from ..parser.classify import StatementKind
-from ..parser.clauses import parse_create_table
 from ..parser.names import folded
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
@@ -192,7 +191,7 @@ def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
 
 def _reading_as(statement: Statement, name: str, place: str) -> str:
     """A CREATE TEMP TABLE of the name of a frame, which finds that under another one."""
-    text, parts = statement.text, parse_create_table(statement.text)
+    text, parts = statement.text, statement.create_table
     query = parts.query or ""
     named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
     return f"{text[: parts.query_start]}{named}{text[parts.query_start + len(query) :]}"

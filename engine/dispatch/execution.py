@@ -23,7 +23,6 @@ from ..gateway.setting_macros import as_written, reading_own
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.statement import Statement
-from ..parser.writable_ctes import changes_within
 from ..types import Parameters
 from .handlers import HANDLERS
 from .routing import distribute
@@ -134,16 +133,15 @@ def _general_path(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
     """Run a statement of a shape that is not known to need one shard only."""
-    sql = statement.text
     context.connections.transactions.check_usable()
     if is_hidden or _may_read_rows(context, statement):
         with suppress(Error):  # A read of the shard raises it again.
             context.gateway.transactions.show()
     check_target(statement)
     context.gateway.show_archive_settings()
-    if statement.is_temporary or "setseed" in sql.lower():
+    if statement.is_temporary or "setseed" in statement.text.lower():
         context.has_own_state = True
-    answered = settings.shown(context, sql) or utility.called(context, sql)
+    answered = settings.shown(context, statement) or utility.called(context, statement)
     if answered is not None:
         return answered
     call = _call_with_files if statement.names_files else _call_handler
@@ -180,8 +178,9 @@ def _copies_from_views(context: Context, statement: Statement) -> bool:
     """Return whether it is a COPY … TO that writes no table and can read overlaid memtables."""
     if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
         return False
-    return not any(word in statement.text.lower() for word in ("rowid", "returning")) and not changes_within(
-        statement.text
+    return (
+        not any(word in statement.text.lower() for word in ("rowid", "returning"))
+        and not statement.nested_writes
     )
 
 

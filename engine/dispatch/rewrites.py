@@ -5,7 +5,6 @@ Such statements are rare and their modules are slow to load, so these are import
 
 from __future__ import annotations
 
-import re
 from functools import partial
 
 from ..executor import derived_tables
@@ -20,8 +19,6 @@ from ..parser.locking import may_lock_rows
 from ..parser.statement import Statement
 from ..types import Column, Parameters
 from .handlers import HANDLERS
-
-_REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 
 
 def intercept(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -70,7 +67,8 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
                 merged := run_merged(context, statement, lambda one: proceed(context, one, parameters))
             ) is not None:
                 return merged
-    if statement.verb == "CREATE" and not parameters and _REPLACES_BY_ITSELF.match(statement.written):
+    replaces = statement.verb == "CREATE" and statement.or_replace and statement.object_kind == "TABLE"
+    if replaces and not parameters and statement.keywords & {"SHARD", "REFERENCE"}:
         from ..cluster.resharding.replacement import replace_online
 
         if (result := replace_online(context, statement)) is not None:

@@ -21,7 +21,6 @@ from ..parser.classify import StatementKind
 from ..parser.equalities import Equalities
 from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
-from ..parser.reader import Reader
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
 from ..storage.rows import HANDED_IN
@@ -109,10 +108,9 @@ def _spread(context: Context, statement: Statement) -> int:
     kind = statement.kind
     if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not statement.explain.analyze):
         return 0
-    reader = Reader(statement.text)
-    if reader.word(0) in ("DESCRIBE", "SHOW"):
+    if statement.verb in ("DESCRIBE", "SHOW"):
         return 0
-    sources = row_sources(reader)
+    sources = row_sources(statement.reader)
     names = [name for name in sources if not _is_system(context.gateway, name)]
     if kind in _LOADS or len(names) < len(
         sources
@@ -121,7 +119,7 @@ def _spread(context: Context, statement: Statement) -> int:
     table = context.gateway.find_placed(names[0]) if len(names) == 1 else None
     if table is None:
         return int(bool(names))
-    equal = outer_equalities(reader)
+    equal = outer_equalities(statement.reader)
     if any(0 < _count_values(key, equal) <= _MAX_KEYS for key in _keys(table)):
         return 0
     is_routed = table.is_reference or _count_values(table.shard_key, equal) == 1

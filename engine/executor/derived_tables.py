@@ -14,11 +14,10 @@ from ..errors import OperationalError, ProgrammingError
 from ..gateway.services.sessions import Client
 from ..parser.alter import SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
-from ..parser.lexer import significant
 from ..parser.literals import selects_literals
-from ..parser.names import folded, name_at
+from ..parser.mentions import referenced_tables
+from ..parser.names import folded
 from ..parser.statement import Statement
-from ..parser.table_lists import dropped_names
 from .uncommitted_ddl import is_own, used_names
 
 if TYPE_CHECKING:
@@ -97,14 +96,12 @@ def check_statement(context: Context, statement: Statement) -> None:
 
 def _check_references(context: Context, statement: Statement) -> None:
     """A copy or a refresh deletes all rows, which a foreign key would prevent or pass on."""
-    lexemes = significant(statement.text)
-    for at, lexeme in enumerate(lexemes):
-        found = name_at(lexemes, at + 1) if lexeme.upper == "REFERENCES" else None
-        if found and (table := context.gateway.find_listed(found[0])) and is_guarded(context, table):
+    for name, position in referenced_tables(statement.text):
+        if (table := context.gateway.find_listed(name)) and is_guarded(context, table):
             raise ProgrammingError(
                 f'a foreign key cannot refer to "{table.name}", which is a mirror or a materialized view',
                 sqlstate="42809",
-                position=lexeme.start + 1,
+                position=position,
             )
 
 
@@ -171,7 +168,7 @@ def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
             if name and table.key[0] == folded(name[-1])
         ]
     if kind is StatementKind.DROP and what == "TABLE":
-        names = dropped_names(statement.text) or [name or ("",)]
+        names = statement.listed_names or [name or ("",)]
     elif kind is StatementKind.ALTER or (kind, what) == (StatementKind.CREATE_DEFINITION, "TRIGGER"):
         names = [name or ("",)]
     else:

@@ -16,10 +16,7 @@ from ..gateway.connections.reach import sayer
 from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import StatementKind
-from ..parser.insert import parse_copy, parse_insert
-from ..parser.lexer import significant
 from ..parser.statement import Statement
-from ..parser.target import name_of_target
 from .context import Context
 from .layout_changes import ABOUT_ROWS
 
@@ -97,16 +94,16 @@ def _calls_sequence(context: Context, sql: str) -> bool:
 
 
 def _uses_defaults(context: Context, statement: Statement) -> bool:
-    sql, kind = statement.text, statement.kind
-    table = context.gateway.find_placed(name_of_target(sql) or ("",)) if kind in _MAY_USE_DEFAULTS else None
+    kind = statement.kind
+    table = context.gateway.find_placed(statement.target or ("",)) if kind in _MAY_USE_DEFAULTS else None
     if table is None or not drawing_defaults(context.gateway, table, ()):
         return False
-    if kind is StatementKind.MERGE or any(lexeme.upper == "DEFAULT" for lexeme in significant(sql)):
+    if kind is StatementKind.MERGE or "DEFAULT" in statement.keywords:
         return True
     if kind is StatementKind.UPDATE:
         return False
-    inserted = parse_insert(sql)
-    parts = inserted or parse_copy(sql)
+    inserted = statement.insert
+    parts = inserted or statement.copy_from
     if parts is None or (inserted is not None and inserted.by_name):
         return True
     return parts.columns is not None and bool(drawing_defaults(context.gateway, table, parts.columns))

@@ -21,7 +21,7 @@ from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dialect import Dialect
 from ..parser.fingerprint import number_parameters
-from ..parser.lexer import Kind, Lexeme, first_word, leading, scan, significant
+from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
 from ..parser.locking import without_row_locks
 from ..parser.prepared import PreparedCommand, parse_prepared
 from ..parser.statement import Statement
@@ -118,13 +118,9 @@ def note_source(context: Context, source: str, catalog: Catalog) -> None:
 def executed_by(context: Context, sql: str) -> Prepared | None:
     """Returns the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
     statement = Statement(sql)
-    if statement.verb == "EXPLAIN":
-        is_route = statement.kind is StatementKind.EXPLAIN_ROUTE
-        statement = Statement(
-            statement.text[statement.body_start if is_route else statement.explain.body_start :]
-        )
-    name = leading(statement.written, 2)[1:] if statement.verb == "EXECUTE" else []
-    return context.prepared.get(name[0].identifier.lower()) if name else None
+    return context.prepared.get(
+        (statement.explained if statement.verb == "EXPLAIN" else statement).executed_name
+    )
 
 
 def translate_again(context: Context, sql: str) -> None:

@@ -20,14 +20,10 @@ from ..gateway.home import HOME
 from ..gateway.participants.markers import BOUND, MOVED_ROWS, NUMBERED, PLANNED
 from ..lazy import dataclass, regex
 from ..parser.classify import DML, StatementKind
-from ..parser.lexer import significant
-from ..parser.locking import LockTable, parse_lock
-from ..parser.references import References, Sort, references
+from ..parser.locking import LockTable
+from ..parser.mentions import references_in
+from ..parser.references import Sort
 from ..parser.statement import Statement
-from ..parser.table_lists import truncated_names
-from ..parser.target import name_of_target
-from ..parser.text_cache import by_text
-from ..parser.writable_ctes import changes_within
 from ..storage import duck
 
 if TYPE_CHECKING:
@@ -142,21 +138,17 @@ def read_by(context: Context, sql: str) -> Uses:
 
 def targets_of(statement: Statement) -> list[Name]:
     """Return the names of the tables that a statement writes, also in a WITH clause, or that LOCK TABLE locks."""
-    text = statement.text
     if statement.kind is StatementKind.LOCK:
-        return list(asked.tables) if isinstance(asked := parse_lock(text), LockTable) else []
+        return list(asked.tables) if isinstance(asked := statement.lock, LockTable) else []
     if statement.kind is StatementKind.TRUNCATE:
-        return list(truncated_names(text) or ())
-    texts = [*([text] if statement.kind in DML else []), *nested_writes(statement)]
-    return [name for one in texts if (name := name_of_target(one))]
+        return list(statement.listed_names or ())
+    writes = [*([statement] if statement.kind in DML else []), *nested_writes(statement)]
+    return [one.target for one in writes if one.target]
 
 
-def nested_writes(statement: Statement) -> list[str]:
+def nested_writes(statement: Statement) -> list[Statement]:
     """Return the texts of the writes in a statement's WITH clause."""
-    text = statement.text
-    return (
-        [text[one.start : one.end] for one in changes_within(text)] if statement.kind in _MAY_HAVE_DML else []
-    )
+    return statement.nested_writes if statement.kind in _MAY_HAVE_DML else []
 
 
 def key_of(gateway: Gateway, name: Name) -> Key:
@@ -202,7 +194,7 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
     read, called = set[Key](), set[Key]()
     texts = [(sql, "main")]
     for text, home in texts:  # The list grows.
-        found = _references(text)
+        found = references_in(text)
         read.update(objects.tables if found.computes_names else ())
         more = [(lexeme.string or "", home) for lexeme in found.queries]
         for one in found.names:
@@ -256,11 +248,6 @@ def with_foreign_texts(context: Context, text: str) -> str:
         text = "\n".join([text, *(sql for _, sql in used)])
         waiting = [one for one in waiting if one not in used]
     return text
-
-
-@by_text
-def _references(text: str) -> References:
-    return references(significant(text))
 
 
 def _union(several: Iterable[Uses]) -> Uses:

@@ -24,7 +24,7 @@ from ..catalog.uncommitted import closed_tables
 from ..errors import Error, InternalError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
-from ..parser.lexer import significant
+from ..parser.mentions import identifiers
 from ..storage import duck
 from ..storage.directory import DataDirectory
 from ..storage.error_monitor import error_monitor
@@ -316,7 +316,7 @@ class Gateway:
     def calls_macro(self, sql: str) -> bool:
         """Whether a statement may call a macro of the user's: it can read tables, and a shard has only its own rows."""
         macros = {known.name.lower() for known in self.catalog.definitions if known.kind == "MACRO"}
-        return bool(macros) and any(lexeme.identifier.lower() in macros for lexeme in significant(sql))
+        return bool(macros) and not macros.isdisjoint(identifiers(sql))
 
     @property
     def alerts(self) -> AlertWatch:

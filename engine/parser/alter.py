@@ -16,7 +16,7 @@ from ..lazy import dataclass
 from ..types import quote_identifier
 from .brackets import comma_spans, find_word
 from .constraints import is_of_table
-from .lexer import Kind, Lexeme
+from .lexer import Kind, Lexeme, significant
 from .names import name_at
 from .target import start_of_target
 from .text_cache import by_text
@@ -115,6 +115,10 @@ class Alteration:
     def column_of(self, action: Action) -> str | None:
         """Return the lowercase name of the column, if this action is applied to all of it."""
         return self.path[0].lower() if self.action is action and not self.is_field else None
+
+    def position(self, index: int) -> int:
+        """Return the position of a lexeme, for an error."""
+        return significant(self.text)[index].start + 1
 
     def sql(self, part: Sequence[Lexeme]) -> str:
         """Return the user's text of one of the parts."""

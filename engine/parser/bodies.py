@@ -46,6 +46,17 @@ def view_body(text: str) -> Body | None:
     return None if index is None else _body(lexemes, index + 1, len(lexemes), is_query=True)
 
 
+def enum_query(text: str) -> Body | None:
+    """Return the query that gives the labels of a CREATE TYPE … AS ENUM, if it has one."""
+    lexemes = significant(text)
+    for at, (word, opening) in enumerate(pairwise(lexemes), start=1):
+        if word.identifier.upper() == "ENUM" and opening.text == "(":
+            end = matching_parenthesis(lexemes, at)
+            is_listed = end is None or lexemes[at + 1].kind is Kind.STRING
+            return None if is_listed else _body(lexemes, at + 1, end or 0, is_query=True)
+    return None
+
+
 def view_query(text: str) -> str:
     """The query of a CREATE VIEW, with the names that the view gives its columns."""
     reader, body = Reader(text), view_body(text)

@@ -90,7 +90,7 @@ class Classified:
 
     object_kind: for CREATE and DROP what it is about (`TABLE`, `VIEW`, `MACRO`, …).
     body_start: offset of the statement behind EXPLAIN or SHOW; 0 for the others.
-    temporary, or_replace: modifiers of CREATE. if_exists: IF EXISTS of DROP, IF NOT EXISTS of CREATE.
+    temporary, or_replace, unique: modifiers of CREATE. if_exists: IF EXISTS of DROP, IF NOT EXISTS of CREATE.
     """
 
     kind: StatementKind
@@ -99,6 +99,7 @@ class Classified:
     temporary: bool = False
     or_replace: bool = False
     if_exists: bool = False
+    unique: bool = False
 
 
 ADMIN_WORDS = frozenset(
@@ -418,6 +419,7 @@ def _classify_create(lexemes: list[Lexeme]) -> Classified:
         object_kind=word,
         temporary=temporary,
         or_replace="REPLACE" in modifiers,
+        unique="UNIQUE" in modifiers,
         if_exists=_if_exists(lexemes, index + 1),
     )
 

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import pairwise
+
 from ..lazy import dataclass
-from .lexer import matching_parenthesis, significant
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
 
 @dataclass(frozen=True, slots=True)
 class CopyToParts:
-    """query: gives the rows that are copied. is_table: whether the statement names a table in its place.
+    """query: gives the rows that are copied. table: the one that is named in its place, if any.
 
     rest: the text from TO on.
     """
 
     query: str
-    is_table: bool
+    table: tuple[str, ...]
     rest: str
+    is_parquet: bool
 
 
 def parse_copy_to(sql: str) -> CopyToParts | None:
@@ -24,8 +28,8 @@ def parse_copy_to(sql: str) -> CopyToParts | None:
     lexemes = significant(sql)
     if len(lexemes) < 4:
         return None
-    is_table = lexemes[1].text != "("
-    if not is_table:
+    table: tuple[str, ...] = ()
+    if lexemes[1].text == "(":
         closing = matching_parenthesis(lexemes, 1)
         if closing is None:
             return None
@@ -34,7 +38,7 @@ def parse_copy_to(sql: str) -> CopyToParts | None:
         found = name_at(lexemes, 1)
         if found is None:
             return None
-        at, columns = found[1], "*"
+        (table, at), columns = found, "*"
         if at < len(lexemes) and lexemes[at].text == "(":
             closing = matching_parenthesis(lexemes, at)
             if closing is None:
@@ -43,4 +47,11 @@ def parse_copy_to(sql: str) -> CopyToParts | None:
         query = f"SELECT {columns} FROM {sql[lexemes[1].start : lexemes[found[1] - 1].end]}"
     if at + 1 >= len(lexemes) or lexemes[at].upper != "TO":
         return None
-    return CopyToParts(query, is_table, sql[lexemes[at].start :])
+    return CopyToParts(query, table, sql[lexemes[at].start :], _is_parquet(lexemes[at + 1 :]))
+
+
+def _is_parquet(lexemes: Sequence[Lexeme]) -> bool:
+    for word, value in pairwise(lexemes):
+        if word.upper == "FORMAT":
+            return value.text.strip("'").upper() == "PARQUET"
+    return lexemes[0].kind is Kind.STRING and lexemes[0].text[:-1].lower().endswith(".parquet")

@@ -82,3 +82,8 @@ def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None])
 def without_comments(sql: str) -> str:
     """Return a text with blanks in place of its comments."""
     return blanked(sql, ((one.start, one.end) for one in scan(sql) if one.kind is Kind.COMMENT))
+
+
+def without_keyword(sql: str, word: str) -> str:
+    """Return a text with blanks in place of the first occurrence of a keyword."""
+    return blanked(sql, [(one.start, one.end) for one in scan(sql) if one.upper == word][:1])

@@ -10,6 +10,7 @@ from .brackets import comma_spans, find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .reader import Reader, assignments
+from .returning import split_returning
 from .text_cache import by_text
 
 
@@ -37,6 +38,11 @@ class InsertParts:
     tail: str
     returning: bool
     listed_rows: int
+
+    @property
+    def on_conflict(self) -> str:
+        """The tail without RETURNING."""
+        return split_returning(self.tail)[0]
 
     @property
     def resolves(self) -> bool:
@@ -283,3 +289,28 @@ def _tail(lexemes: list[Lexeme], index: int) -> int:
         conflict = at + 1
     returning = find_word(lexemes, "RETURNING", start=index)
     return len(lexemes) if returning is None else returning
+
+
+def with_one_row(sql: str) -> str:
+    """An INSERT of constants alone with one row of them: the parser need not read a thousand."""
+    lexemes = significant(sql)
+    if not lexemes or lexemes[0].upper != "INSERT":
+        return sql
+    at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper == "VALUES"), None)
+    before = [lexeme.text for lexeme in lexemes[:at]]
+    rows = lexemes[at + 1 :] if at is not None else []
+    if at is None or not rows or before.count("(") != before.count(")") or not all(map(_is_constant, rows)):
+        return sql
+    return f"{sql[: lexemes[at].end]} (NULL)"
+
+
+def _is_constant(lexeme: Lexeme) -> bool:
+    """Whether a lexeme in the rows of an INSERT is a constant, or stands between them."""
+    is_text = lexeme.kind is Kind.STRING and lexeme.text.startswith("'")
+    is_between = lexeme.text in ("(", ")", ",", "-", ";")
+    return (
+        is_text
+        or is_between
+        or lexeme.kind in (Kind.NUMBER, Kind.PARAMETER)
+        or lexeme.upper in ("NULL", "TRUE", "FALSE", "DEFAULT")
+    )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
-from ..parser.lexer import significant
+from ..parser.mentions import identifiers
 from ..storage import duck
 from ..types import quote_identifier
 
@@ -45,7 +45,7 @@ class MappedKey:
         """The folded names of all columns, functions and types that it may use."""
         if self.is_plain:
             return set(self.columns)
-        return {one.identifier.lower() for text in (*self.parts, self.condition) for one in significant(text)}
+        return {name for text in (*self.parts, self.condition) for name in identifiers(text)}
 
     @property
     def row_hash(self) -> str:

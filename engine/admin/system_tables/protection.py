@@ -12,7 +12,7 @@ from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...gateway.user_catalog import FUNCTIONS
 from ...parser.classify import StatementKind
-from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.lexer import Kind, Lexeme
 from ...parser.names import name_at
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
@@ -47,7 +47,7 @@ def check_target(statement: Statement) -> None:
     """Raise ProgrammingError if a statement would change what is duckraft's own."""
     if statement.kind in _READING:
         return
-    lexemes = significant(statement.text)
+    lexemes = statement.lexemes
     for lexeme in lexemes:
         name = lexeme.identifier if lexeme.kind in (Kind.WORD, Kind.QUOTED) else ""
         is_role = statement.kind is StatementKind.ACCESS and name.lower() == BACKUP_ROLE.name
@@ -58,7 +58,7 @@ def check_target(statement: Statement) -> None:
         if (
             statement.kind is StatementKind.ATTACHMENT
             and lexeme.kind is Kind.STRING
-            and not any(other.upper == "AS" for other in lexemes)
+            and "AS" not in statement.keywords
             and _SHARD.match(PurePath(lexeme.text[1:-1]).name)
         ):
             # DuckDB would call the database as the file is called.

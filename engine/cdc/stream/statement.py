@@ -16,7 +16,6 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import LIVE, Result
 from ...gateway.services.access_control import EMBEDDED
 from ...gateway.services.sessions import Client
-from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.statement import Statement
 from ...parser.subscribe import ASK_POSITION, LEADING, Subscribe, parse_names, parse_subscribe, written
@@ -38,7 +37,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
             "SUBSCRIBE requires the line protocol",
             hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
         )
-    if statement.object_kind == "POSITION" and len(significant(statement.text)) < 3:
+    if statement.object_kind == "POSITION" and len(statement.operands) < 2:
         archiver = gateway.shared(Archiver)
         name = archiver.timeline().name
         return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)

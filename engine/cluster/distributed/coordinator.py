@@ -32,7 +32,6 @@ from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...parser.table_lists import restarts_identity
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..forwarding.destination import DEFINITIONS
@@ -183,7 +182,7 @@ def _needs_block(context: Context, statement: Statement, footprint: Footprint) -
         footprint.has_steps
         or (footprint.locks_local and footprint.locks_remote)
         or context.default_isolation is Isolation.SERIALIZABLE
-        or (statement.kind is StatementKind.TRUNCATE and restarts_identity(statement.text))
+        or (statement.kind is StatementKind.TRUNCATE and statement.restarts_identity)
     )
 
 

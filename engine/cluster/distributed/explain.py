@@ -33,7 +33,6 @@ from ...planner.explain import explain as lines_of
 from ...planner.plan import Fragment
 from ...planner.tier import Tier
 from ...types import Parameters, Row
-from .names.named_tables import explained
 from .queries.planning import GroupPlan, plan_over
 from .queries.query_execution import run_plan, with_pivot_values
 from .transactions.consistent_snapshots import has_entered
@@ -51,7 +50,7 @@ def explain(
     parameters: Parameters,
 ) -> Result | None:
     """Report how a query of these tables runs; None for a statement without one. Raises errors.Error."""
-    inner = explained(statement)
+    inner = statement.explained
     start = len(statement.text) - len(inner.written)
     if inner.kind is StatementKind.ROW_LOCKS:
         inner = Statement(without_row_locks(inner.text))

@@ -16,7 +16,7 @@ from ...lazy import dataclass
 from ...parser.classify import DML, StatementKind
 from ...parser.names import folded
 from ...parser.statement import Statement
-from .names.named_tables import EXPLAINS, explained, named
+from .names.named_tables import EXPLAINS, named
 from .transactions.local_tables import tables_at_home
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
         one = catalog.grouped.get(known[0].table.key)
         return Footprint([] if one is None else [one], one is None, one is not None, is_known=True)
     if statement.kind in EXPLAINS:
-        inner = explained(statement)
+        inner = statement.explained
         return footprint_of(context, inner) if inner.kind in DML else None
     text, kind = statement.text, statement.kind
     within = nested_writes(statement)

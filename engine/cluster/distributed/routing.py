@@ -13,18 +13,14 @@ from ...gateway.columns import described_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb
-from ...parser.fingerprint import number_parameters
-from ...parser.insert import parse_copy, parse_insert
 from ...parser.statement import Statement
-from ...parser.table_lists import restarts_identity
-from ...parser.target import name_of_target
 from ..forwarding.destination import DEFINITIONS
 from .connections.metadata_group import is_primary
 from .ddl.fence import fenced_tables
 from .ddl.group_ddl import affected_tables
 from .ddl.placement import groups_for
 from .footprint import Footprint, footprint_of
-from .names.named_tables import EXPLAINS, explained, find, named
+from .names.named_tables import EXPLAINS, find, named
 from .remote import attach
 from .transactions import transaction_control
 
@@ -78,7 +74,7 @@ def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool
         return False
     if not footprint.locks_local or footprint.locks_remote or footprint.has_steps:
         return False
-    parts = parse_insert(statement.text)
+    parts = statement.insert
     return parts is not None and not parts.is_values and not parts.resolves
 
 
@@ -101,7 +97,7 @@ def needs_handover(context: Context, statement: Statement) -> bool:
 def defines_over_groups(context: Context, statement: Statement) -> bool:
     """Whether a statement is DDL that runs in groups. Raises errors.Error."""
     if statement.kind is StatementKind.CREATE_TABLE:
-        made = parse_create_table(as_duckdb(number_parameters(statement.text))[0])
+        made = parse_create_table(as_duckdb(statement.numbered.text)[0])
         if not made.temporary and (find(context, made.name) is not None or groups_for(context, made)):
             return True
     elif statement.kind in DEFINITIONS and affected_tables(context, statement):
@@ -120,19 +116,19 @@ def _is_at_primary(context: Context) -> bool:
 def _uses_sequence(context: Context, statement: Statement) -> bool:
     """Whether a write draws from a sequence or restarts one, other than by `executor/dml/drawn_values.py`."""
     if statement.kind in EXPLAINS:
-        statement = explained(statement)
+        statement = statement.explained
     text, kind, draws = statement.text, statement.kind, context.names.may_draw
     if not context.gateway.catalog.sequences or kind is StatementKind.LOCK:
         return False
     if kind is StatementKind.TRUNCATE:
-        return restarts_identity(text)
-    table = context.gateway.find_placed(name_of_target(text) or ("",)) if kind in DML else None
+        return statement.restarts_identity
+    table = context.gateway.find_placed(statement.target or ("",)) if kind in DML else None
     if table is None:
         return draws(text)
     listed: tuple[str, ...] | None = () if kind is StatementKind.MERGE else None
-    if kind is StatementKind.COPY_FROM and (copied := parse_copy(text)) is not None:
+    if kind is StatementKind.COPY_FROM and (copied := statement.copy_from) is not None:
         listed = copied.columns
-    elif kind is StatementKind.INSERT and (parts := parse_insert(text)) is not None:
+    elif kind is StatementKind.INSERT and (parts := statement.insert) is not None:
         rows = drawing_keys(context, parts) if len(text) <= LONGEST_TEXT else None
         if rows is None:
             listed = () if parts.by_name else parts.columns

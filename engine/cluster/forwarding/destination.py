@@ -16,12 +16,8 @@ from ...commands.ddl.objects import is_elsewhere
 from ...executor.catalog_names import words_of
 from ...executor.dml.changes import has_changes_within
 from ...executor.dml.temporary import is_about_temporary
-from ...parser.advisory import parse_advisory
 from ...parser.classify import DDL, StatementKind
-from ...parser.explain import parse_explain
 from ...parser.literals import selects_literals
-from ...parser.locking import parse_row_locks
-from ...parser.resharding import parse_resharding
 from ...parser.statement import Statement
 
 if TYPE_CHECKING:
@@ -101,7 +97,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
         )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
     if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
         # Who waits for a task does so here, where no failover ends that.
-        return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
+        return Destination.HERE if statement.resharding.waits else Destination.PRIMARY
     if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
         return Destination.PRIMARY  # Which alone sends to the archive.
     if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
@@ -115,14 +111,14 @@ def destination_of(context: Context, statement: Statement) -> Destination:
             return Destination.PRIMARY if is_alone else Destination.HERE
         case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
             return Destination.HERE
-        case StatementKind.ADVISORY if parse_advisory(sql) is None:
+        case StatementKind.ADVISORY if statement.advisory is None:
             place = Destination.READ
-        case StatementKind.ROW_LOCKS if parse_row_locks(sql) is None and not has_changes_within(
+        case StatementKind.ROW_LOCKS if statement.row_locks is None and not has_changes_within(
             context, statement
         ):
             place = Destination.READ
         case StatementKind.EXPLAIN:
-            return _of_explain(context, sql)
+            return _of_explain(context, statement)
         case _ if place is Destination.PRIMARY and _is_of_this_node(context, statement):
             return Destination.READ if _reads_tables(context, sql) else Destination.LISTING
     if place is not Destination.READ:
@@ -149,10 +145,8 @@ def _is_about_nodes(context: Context, sql: str) -> bool:
     return bool(lists) and not (lists & _LISTS_OF_CATALOG or words_of(sql) & context.names.relations)
 
 
-def _of_explain(context: Context, sql: str) -> Destination:
-    parts = parse_explain(sql)
-    body = sql[parts.body_start :]
-    inner = destination_of(context, Statement(body)) if parts.analyze else Destination.READ
+def _of_explain(context: Context, statement: Statement) -> Destination:
+    inner = destination_of(context, statement.explained) if statement.explain.analyze else Destination.READ
     return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
 
 
@@ -160,7 +154,7 @@ def _is_of_this_node(context: Context, statement: Statement) -> bool:
     """Whether what a statement makes or changes is temporary, or in a database that this node has attached."""
     if statement.is_temporary:
         return True
-    if statement.kind is not StatementKind.CREATE_TABLE and is_about_temporary(context, statement.text):
+    if statement.kind is not StatementKind.CREATE_TABLE and is_about_temporary(context, statement):
         return True
     target = statement.target
     if target is None or statement.kind is StatementKind.ACCESS:

@@ -16,9 +16,6 @@ from ...errors import ProgrammingError
 from ...executor.privileges.uses import Name, uses_of_query
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.clauses import parse_create_table
-from ...parser.fingerprint import number_parameters
-from ...parser.insert import parse_insert
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage.rows import HANDED_IN
@@ -46,16 +43,15 @@ class Fed:
 
 def take_apart(context: Context, statement: Statement, parameters: Parameters) -> Fed | None:
     """The parts of a statement that takes the rows of a query; None for every other. Raises errors.Error."""
-    text = number_parameters(statement.text)
     match statement.kind:
         case StatementKind.INSERT:
-            found = _insert(text)
+            found = _insert(statement.numbered)
         case StatementKind.CREATE_TABLE:
-            found = _create_table(text)
+            found = _create_table(statement.numbered)
         case StatementKind.COPY_FROM:
             from ...executor.dml.copy_from import as_insert
 
-            found = as_insert(context.gateway, context.connections, text, parameters, ALL_ROWS)
+            found = as_insert(context.gateway, context.connections, statement.numbered, parameters, ALL_ROWS)
         case _:
             return None
     if found is None:
@@ -115,8 +111,8 @@ def _is_shared(context: Context, name: Name) -> bool:
     return (RELATION, schema.lower(), last.lower()) in gateway.catalog.objects()
 
 
-def _insert(text: str) -> tuple[str, str] | None:
-    parts = parse_insert(text)
+def _insert(statement: Statement) -> tuple[str, str] | None:
+    parts = statement.insert
     if parts is None or parts.is_values:
         return None
     name = ".".join(map(quote_identifier, parts.name))
@@ -126,8 +122,9 @@ def _insert(text: str) -> tuple[str, str] | None:
     return parts.query, f"{parts.verb} {name}{alias}{by_name}{columns} {ALL_ROWS} {parts.tail}"
 
 
-def _create_table(text: str) -> tuple[str, str] | None:
-    parts = parse_create_table(text)
+def _create_table(statement: Statement) -> tuple[str, str] | None:
+    text = statement.text
+    parts = statement.create_table
     if parts.query is None or not parts.with_data:
         return None
     end = parts.query_start + len(parts.query)

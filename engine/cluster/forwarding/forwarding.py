@@ -11,7 +11,6 @@ Leaves to others: who the primary is (`Cluster`), where each kind of statement b
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -35,10 +34,9 @@ from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
 from ...gateway.setting_macros import reading_own
-from ...parser.advisory import AdvisoryAction, Scope, parse_advisory
-from ...parser.classify import ADMIN_WORDS, OF_THE_MOMENT, StatementKind
+from ...parser.advisory import AdvisoryAction, Scope
+from ...parser.classify import ADMIN_WORDS, BY_NAMES, OF_THE_MOMENT, StatementKind
 from ...parser.consistency import Consistency
-from ...parser.fingerprint import number_parameters
 from ...parser.isolation import Isolation
 from ...parser.locking import LockResource, UnlockResource
 from ...parser.statement import Statement
@@ -62,16 +60,11 @@ from .destination import DEFINITIONS, Destination
 from .fed_statements import collated_rest, reads_only_here, take_apart
 from .replica_lag import can_read_there, placed
 
-_READS_NOTHING = re.compile(
-    r"\s*(?:insert|update|delete|copy|merge|truncate|begin|start|commit|end|rollback|abort|savepoint|release"
-    r"|set|reset|create|drop|alter|comment|grant|revoke|lock|unlock|prepare|deallocate|partitions"
-    rf"|{'|'.join(ADMIN_WORDS)}|show\s+(?:{'|'.join(OF_THE_MOMENT)}|members|servers|cluster))\b",
-    re.IGNORECASE,
-)
-"""What need not know before it runs that this node is the primary still: it is told that anyway, or does not matter.
-
-Those who operate a cluster look at it, and give it commands, above all when it has no quorum.
-"""
+_WITHOUT_READS = ADMIN_WORDS | {
+    *("INSERT", "UPDATE", "DELETE", "COPY", "MERGE", "TRUNCATE", "CREATE", "DROP", "ALTER", "COMMENT"),
+    *("BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE", "SET", "RESET"),
+    *("GRANT", "REVOKE", "LOCK", "UNLOCK", "PREPARE", "DEALLOCATE", "PARTITIONS"),
+}
 
 _UNDONE = frozenset({"40001", "25P02"})
 """What a change says whose transaction was ended from outside; the second if it finds that out by itself."""
@@ -163,13 +156,20 @@ def _attempt(
         raise primary_changed() from None
 
 
+def _is_read(statement: Statement) -> bool:
+    """Return whether a statement must wait for what its consistency level requires."""
+    if statement.verb == "SHOW":
+        return BY_NAMES.get(statement.object_kind, statement.object_kind) not in OF_THE_MOMENT
+    return statement.verb not in _WITHOUT_READS
+
+
 def _read_for_other(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run what another node has chosen this one for. Its transactions begin with HOLD SNAPSHOT."""
     is_alone = context.connections.transactions.explicit is None
     takes_moment = is_alone or statement.kind is StatementKind.TRANSACTION
-    if takes_moment and _READS_NOTHING.match(statement.written) is None:
+    if takes_moment and _is_read(statement):
         context.reads.wait(cluster)
     return run_here(context, statement, parameters)
 
@@ -183,7 +183,7 @@ def _run_on_primary(
     if statement.written == REQUEST and not is_alone and not cluster.is_primary_still(TURN_S):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise primary_changed()
-    if _READS_NOTHING.match(statement.written) is None:
+    if _is_read(statement):
         context.reads.wait(cluster)
     elif statement.kind is StatementKind.TRANSACTION:
         _check_read_locks(context, cluster, statement)
@@ -463,7 +463,7 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
         else:
             at_primary.locks += isinstance(lock, LockResource) - isinstance(lock, UnlockResource)
         return result
-    call = parse_advisory(number_parameters(statement.text))
+    call = statement.numbered.advisory
     rows = result.fetchall()
     if call is not None and call.scope is Scope.SESSION and rows != [(None,)]:
         match call.action:

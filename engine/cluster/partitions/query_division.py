@@ -23,7 +23,6 @@ from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...planner.shardwise import shardwise
 from ...types import Column, Parameters
@@ -157,7 +156,7 @@ def _attempt(
     if isinstance(places, str):
         return places
     # As any query, this one waits for definitions that are not committed, and for rows that are changing places.
-    with closing(_run(context, f"{_without_semicolon(statement)}\nLIMIT 0", parameters)) as result:
+    with closing(_run(context, f"{statement.text}\nLIMIT 0", parameters)) as result:
         schema = result.fetch_record_batch().schema
     try:
         return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
@@ -213,7 +212,3 @@ def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters
 def _run(context: Context, sql: str, parameters: Parameters) -> Result:
     context.wants_arrow = always
     return context.run(sql, parameters)
-
-
-def _without_semicolon(statement: Statement) -> str:
-    return statement.text[: next(one.end for one in reversed(significant(statement.text)) if one.text != ";")]

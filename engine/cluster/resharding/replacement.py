@@ -17,7 +17,7 @@ from ...catalog.resharding import UNDECIDED
 from ...catalog.triggers import triggers_of
 from ...commands.ddl.tables import created
 from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
-from ...parser.clauses import CreateTable, parse_create_table
+from ...parser.clauses import CreateTable
 from ...parser.lexer import significant
 from ...parser.names import name_at
 from ...types import quote_identifier
@@ -35,14 +35,13 @@ _LOOK_S = 0.02
 
 def replace_online(context: Context, statement: Statement) -> Result | None:
     """Run a CREATE OR REPLACE TABLE as a task; None if it is not one for that. Raises errors.Error."""
-    sql = statement.text
     if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
         return None
-    create = parse_create_table(sql)
+    create = statement.create_table
     if not _copies_itself(context, create) or _concerns_triggers(context, create):
         return None
     name = ".".join(map(quote_identifier, create.name))
-    clauses = sql[create.clause.position - 1 : create.query_start]
+    clauses = statement.text[create.clause.position - 1 : create.query_start]
     try:
         told = context.run(f"ALTER TABLE {name} {clauses} NEW NOWAIT").fetchall()
     except Error as error:

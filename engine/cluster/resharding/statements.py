@@ -29,7 +29,7 @@ from ...errors import (
     QueryCanceledError,
 )
 from ...executor.remote.read_consistency import catch_up
-from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
+from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb
 from . import clauses, layouts, legacy_tables, planning, preparation, requested_layouts, tasks
 from .runner import Runners
 from .site.requests import serve
@@ -52,7 +52,7 @@ _ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run one whose `object_kind` is TASK. Raises errors.Error."""
-    request = parse_resharding(statement.text)
+    request = statement.resharding
     if request.verb is Verb.STEP:
         return serve(context, parameters)
     if parameters:

@@ -32,11 +32,10 @@ from ...gateway.views import make_definition
 from ...parser.alter import OPTION_ACTIONS, Action, Alteration, parse_alter
 from ...parser.clauses import parse_replication, parse_sort_change
 from ...parser.declared_types import as_duckdb
-from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.sequences import draws, on_shards
 from ...parser.statement import Statement
-from ...parser.target import find_target, name_of_target
+from ...parser.target import find_target
 from ...sharding import KeyColumn
 from ...storage import duck
 from ...types import INTEGER_TYPES, Column, quote_identifier
@@ -74,7 +73,7 @@ def alter(context: Context, statement: Statement) -> Result:
     kind, name = written.object_kind, written.table or ("",)
     text, declared = as_duckdb(sql)
     if kind == "SEQUENCE":
-        return alter_sequence(gateway, connections, text)
+        return alter_sequence(gateway, connections, statement)
     table = gateway.find_listed(name)
     if (
         table is None
@@ -90,7 +89,7 @@ def alter(context: Context, statement: Statement) -> Result:
         raise ProgrammingError(
             "Can only modify table with ALTER TABLE statement",
             sqlstate="42809",
-            position=significant(sql)[1].start + 1,
+            position=written.position(1),
         )
     if written.action in OPTION_ACTIONS:
         set_options(context, table, written)
@@ -112,15 +111,16 @@ def alter(context: Context, statement: Statement) -> Result:
     _record_enum_name(gateway, table, text)
     for index in keys.partial_indexes(table):
         drop_index(
-            context, f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(index)}"
+            context,
+            Statement(f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(index)}"),
         )
     return Result((), "ALTER TABLE")
 
 
-def check_alter(context: Context, sql: str) -> None:
+def check_alter(context: Context, statement: Statement) -> None:
     """Raise those errors of an ALTER TABLE that the catalog shows. The caller holds the write lock."""
-    if (table := context.gateway.find_listed(name_of_target(sql) or ("",))) is not None:
-        _checked(context, table, sql)
+    if (table := context.gateway.find_listed(statement.target or ("",))) is not None:
+        _checked(context, table, statement.text)
 
 
 def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
@@ -176,7 +176,7 @@ def _alter_shards(
         return
     if alteration.action is Action.SET_REPLICATION:
         at = alteration.arguments_at
-        set_mode(gateway, table, parse_replication(sql, at), significant(sql)[at - 1].start + 1)
+        set_mode(gateway, table, parse_replication(sql, at), alteration.position(at - 1))
         return
     if keeps_type(table, alteration) and not Collations(lambda: connections.reader(None)).has(table):
         columns = with_declared(table.columns, table.columns, declared)

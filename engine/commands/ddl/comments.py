@@ -15,8 +15,8 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import homes_of_index
 from ...gateway.shards.names import shard_table
-from ...parser.lexer import Lexeme, significant
-from ...parser.names import name_at
+from ...parser.statement import Statement
+from ...parser.utility import CommentOn
 from ...storage import duck
 from ...types import quote_identifier
 from .distributed_tables import alter_in_groups, with_index
@@ -27,33 +27,33 @@ from .unique_keys import empty_copy
 _KINDS = {"FUNCTION": "MACRO"}
 
 
-def comment_on(context: Context, sql: str) -> Result:
+def comment_on(context: Context, statement: Statement) -> Result:
     """Run a COMMENT ON. The caller holds the write lock. Raises errors.Error."""
-    gateway, connections, lexemes = context.gateway, context.connections, significant(sql)
-    start = 4 if [lexeme.upper for lexeme in lexemes[2:4]] == ["MACRO", "TABLE"] else 3
-    kind = " ".join(lexeme.upper for lexeme in lexemes[2:start])
-    found = name_at(lexemes, start)
-    name = () if found is None else found[0]
-    owner, column = (name[:-1], name[-1]) if kind == "COLUMN" and name else (name, None)
-    if found is None or not owner or gateway.is_elsewhere(owner):
+    gateway, connections, sql, parsed = (
+        context.gateway,
+        context.connections,
+        statement.text,
+        statement.comment,
+    )
+    kind, owner = parsed.kind, parsed.owner
+    if not owner or gateway.is_elsewhere(owner):
         # Of a column alone, DuckDB says what is wrong.
         run_and_publish(gateway, connections, sql, None, None)
         return Result((), "COMMENT")
-    rest = lexemes[found[1] :]
     distributed = with_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
     if distributed is not None and kind in ("INDEX", "TABLE", "VIEW", "COLUMN"):
         alter_in_groups(context, distributed.table, sql)
     elif (
         kind == "INDEX"
-        and rest
+        and parsed.clause
         and (table := gateway.catalog.table_with_index(*gateway.schema_and_name(owner)))
     ):
-        _comment_on_index(gateway, table, owner[-1], (sql[rest[0].start :], rest[0].start))
-    elif statements := _on_shards(gateway, sql, kind, owner, column, rest):
+        _comment_on_index(gateway, table, owner[-1], parsed.clause)
+    elif statements := _on_shards(gateway, parsed):
         # Plans do not depend on a comment, but each change of the shards has a version of its own.
         change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
     else:
-        changed = _kept(gateway, connections, kind, owner, column, rest)
+        changed = _kept(gateway, connections, parsed)
         run_and_publish(gateway, connections, sql, None, None if changed is None else lambda: changed)
     return Result((), "COMMENT")
 
@@ -69,13 +69,9 @@ def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[s
     gateway.views.publish(gateway.catalog.with_table(replace(table, indexes=tuple(indexes))))
 
 
-def _on_shards(
-    gateway: Gateway, sql: str, kind: str, owner: tuple[str, ...], column: str | None, rest: list[Lexeme]
-) -> dict[int, list[Composed]]:
-    """The statement for each shard that has what the comment is about; none if that is in no shard.
-
-    owner: what it is about or, for a column, what has that. rest: what stands behind the name.
-    """
+def _on_shards(gateway: Gateway, parsed: CommentOn) -> dict[int, list[Composed]]:
+    """The statement for each shard that has what the comment is about; none if that is in no shard."""
+    kind, owner, column = parsed.kind, parsed.owner, parsed.column
     targets: dict[int, str] = {}
     if kind == "INDEX":
         targets = homes_of_index(gateway.instance, gateway.catalog, gateway.schema_and_name(owner))
@@ -85,25 +81,18 @@ def _on_shards(
         behind = "" if column is None else f".{quote_identifier(column)}"
         if table is not None:
             targets = {home: shard_table(table, at) + behind for at, home in enumerate(table.placements)}
-    if not targets or not rest:
+    if not targets or not parsed.clause:
         return {}
-    said = (sql[rest[0].start :], rest[0].start)
     return {
-        home: [Composed(((f"COMMENT ON {kind} ", None), (f"{target} ", None), said))]
+        home: [Composed(((f"COMMENT ON {kind} ", None), (f"{target} ", None), parsed.clause))]
         for home, target in targets.items()
     }
 
 
-def _kept(
-    gateway: Gateway,
-    connections: SessionConnections,
-    kind: str,
-    owner: tuple[str, ...],
-    column: str | None,
-    rest: list[Lexeme],
-) -> Catalog | None:
+def _kept(gateway: Gateway, connections: SessionConnections, parsed: CommentOn) -> Catalog | None:
     """The catalog with the comment in it, if it is about something that the catalog keeps as a definition."""
-    if [lexeme.upper for lexeme in rest[:1]] != ["IS"] or len(rest) != 2:
+    kind, owner, column, text = parsed.kind, parsed.owner, parsed.column, parsed.value_sql
+    if text is None:
         return None
     catalog = gateway.catalog
     schema, last = gateway.schema_and_name(owner)
@@ -116,8 +105,7 @@ def _kept(
         is_kept = any(definition.key == key for definition in catalog.definitions)
     if not is_kept:
         return None
-    is_taken_back = rest[1].upper == "NULL"
-    text = rest[1].text
+    is_taken_back = text.upper() == "NULL"
     if not is_taken_back:
         text = str(duck.rows(connections.gateway, f"SELECT {text}")[0][0])
     comment = Comment(kind, schema, last, column or "", text)

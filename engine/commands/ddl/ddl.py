@@ -15,7 +15,6 @@ from ...gateway.connections import SessionConnections
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
-from ...parser.table_lists import drop_cascades, dropped_names
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .alter import alter, check_alter
@@ -36,7 +35,7 @@ def check(context: Context, statement: Statement, parameters: Parameters) -> Non
         if statement.kind is StatementKind.CREATE_TABLE:
             check_create(context.gateway, context.connections, statement.text, parameters)
         elif statement.kind is StatementKind.ALTER:
-            check_alter(context, statement.text)
+            check_alter(context, statement)
 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -64,33 +63,33 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
         case StatementKind.CREATE_SEQUENCE:
             return create_sequence(gateway, connections, statement)
         case StatementKind.COMMENT:
-            return comment_on(context, sql)
+            return comment_on(context, statement)
         case _:
             check_leaves_no_copy(gateway, statement)
-            return _drop(context, sql, statement.object_kind, if_exists=statement.if_exists)
+            return _drop(context, statement)
 
 
-def _drop(context: Context, sql: str, kind: str, *, if_exists: bool) -> Result:
-    gateway, connections = context.gateway, context.connections
+def _drop(context: Context, statement: Statement) -> Result:
+    gateway, connections, kind = context.gateway, context.connections, statement.object_kind
     if kind == "INDEX":
-        return drop_index(context, sql)
+        return drop_index(context, statement)
     if kind == "SEQUENCE":
-        return drop_sequence(gateway, connections, sql)
+        return drop_sequence(gateway, connections, statement)
     if kind == "SCHEMA":
-        return drop_schema(gateway, connections, sql)
+        return drop_schema(gateway, connections, statement)
     if kind != "TABLE":
-        return drop_definition(gateway, connections, sql, kind)
-    names = dropped_names(sql)
+        return drop_definition(gateway, connections, statement)
+    names = statement.listed_names
     tables = [gateway.find_listed(name) for name in names or ()]
     ours = [table for table in tables if table is not None]
     if names is None or len(names) == 1:
         if not ours:
-            duck.execute(connections.gateway, sql)
+            duck.execute(connections.gateway, statement.text)
     else:
         others = [name for name, table in zip(names, tables, strict=True) if table is None]
-        _drop_others(connections, others, if_exists=if_exists)
+        _drop_others(connections, others, if_exists=statement.if_exists)
     if ours:
-        drop_tables(gateway, ours, cascade=drop_cascades(sql))
+        drop_tables(gateway, ours, cascade=statement.cascades)
     return Result((), "DROP TABLE")
 
 

@@ -42,7 +42,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
         elif context.temporaries:
             check_names_no_temporary(context, statement)
     is_own = statement.is_temporary or (
-        statement.kind is StatementKind.DROP and is_about_temporary(context, statement.text)
+        statement.kind is StatementKind.DROP and is_about_temporary(context, statement)
     )
     is_beside = context.connections.transactions.explicit is not None and _is_beside(context, statement)
 
@@ -64,7 +64,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
         _note_text(context, (statement.target or ("",))[-1], statement.text)
-    elif statement.alteration.renamed_table and is_about_temporary(context, statement.text):
+    elif statement.alteration.renamed_table and is_about_temporary(context, statement):
         _note_text(context, statement.alteration.new_name, statement.text)
     return result
 
@@ -77,7 +77,7 @@ def _is_beside(context: Context, statement: Statement) -> bool:
     """Whether it is about something temporary, or in an attached database."""
     if statement.is_temporary:
         return True
-    if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement.text):
+    if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement):
         return True
     name = statement.target or ("",)
     return context.gateway.is_elsewhere(
@@ -93,7 +93,7 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
     if name.startswith(OUR_OWN):
         return run()
     kind = statement.object_kind if statement.kind in CREATE_OBJECT else ""
-    is_temporary = statement.is_temporary or is_about_temporary(context, statement.text)
+    is_temporary = statement.is_temporary or is_about_temporary(context, statement)
     with connections.transactions.beside.defining(connections.gateway, kind, name):
         result = run()
     if kind not in KINDS and not is_temporary:

@@ -39,7 +39,7 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
     """What runs such an ALTER of a table of the catalog, and raises errors.Error; None for every other statement."""
     alteration = statement.alteration
     table = context.gateway.find_listed(alteration.table or ("",))
-    if table is None or alteration.is_field or is_about_temporary(context, statement.text):
+    if table is None or alteration.is_field or is_about_temporary(context, statement):
         return None
     if alteration.using is not None:
         value = alteration.sql(alteration.expression)

@@ -21,13 +21,9 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
-from ...parser.constraints import index_clause, indexed_columns
-from ...parser.edits import blanked
-from ...parser.lexer import significant
-from ...parser.names import object_name
+from ...parser.constraints import indexed_columns
+from ...parser.edits import without_keyword
 from ...parser.statement import Statement
-from ...parser.table_lists import drop_cascades, dropped_names
-from ...parser.target import find_target
 from ...storage import duck
 from ...types import quote_identifier
 from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
@@ -40,12 +36,12 @@ from .unique_keys import check_index, free_name, is_global_index, key_of_index
 def create_index(context: Context, statement: Statement) -> Result:
     """Run a CREATE INDEX. The caller holds the write lock. Raises errors.Error."""
     gateway, connections, sql = context.gateway, context.connections, statement.text
-    found = find_target(sql)
+    found = statement.target_span
     table = gateway.find_listed(found[0]) if found is not None else None
     if found is None or table is None:
         duck.execute(connections.gateway, sql)
         return Result((), "CREATE INDEX")
-    name = object_name(sql, "INDEX")[-1]
+    name = statement.name[-1]
     index = table.schema, name
     is_local = gateway.catalog.table_with_index(*index) or homes_of_index(
         gateway.instance, gateway.catalog, index
@@ -54,7 +50,7 @@ def create_index(context: Context, statement: Statement) -> Result:
         if statement.if_exists:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
-    sql, keyed = _without_kept_key(gateway, connections, table, sql)
+    sql, keyed = _without_kept_key(gateway, connections, table, statement)
     if table.is_distributed:
         if keyed is not table:
             gateway.views.publish(gateway.catalog.with_table(keyed))
@@ -93,23 +89,21 @@ def _create_in_catalog(context: Context, table: Table, name: str, create: Compos
 
 
 def _without_kept_key(
-    gateway: Gateway, connections: SessionConnections, table: Table, sql: str
+    gateway: Gateway, connections: SessionConnections, table: Table, statement: Statement
 ) -> tuple[str, Table]:
     """A CREATE INDEX as the shards get it, and the table with the unique key that they cannot keep, if it is one.
 
     Raises errors.Error, also if the rows violate that key.
     """
-    lexemes = significant(sql)
-    clause = index_clause(sql, lexemes)
+    sql, clause = statement.text, statement.index
     if clause is None:
         return sql, table
-    unique = next((one for one in lexemes[:4] if one.upper == "UNIQUE"), None)
-    if unique is not None and is_global_index(table, clause):
-        name = object_name(sql, "INDEX")[-1]
+    if statement.is_unique and is_global_index(table, clause):
+        name = statement.name[-1]
         key = key_of_index(gateway, table, free_name(table, name, name), clause)
         check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
         sql, table = (
-            blanked(sql, [(unique.start, unique.end)]),
+            without_keyword(sql, "UNIQUE"),
             replace(table, unique_keys=(*table.unique_keys, key)),
         )
     elif clause.condition:
@@ -117,20 +111,21 @@ def _without_kept_key(
     return sql[: clause.end], table
 
 
-def drop_index(context: Context, sql: str) -> Result:
+def drop_index(context: Context, statement: Statement) -> Result:
     """Drop an index on every shard that has it. The caller holds the write lock. Raises errors.Error."""
-    gateway, connections, name = context.gateway, context.connections, object_name(sql, "INDEX")
+    sql = statement.text
+    gateway, connections, name = context.gateway, context.connections, statement.name
     distributed = with_index(gateway, name)
     place = None if gateway.is_elsewhere(name) else gateway.schema_and_name(name)
     bare = None if place is None else gateway.catalog.table_with_index(*place)
     homes = {} if place is None or bare else homes_of_index(gateway.instance, gateway.catalog, place)
-    if not (bare or homes or distributed) or len(dropped_names(sql) or ()) > 1:
+    if not (bare or homes or distributed) or len(statement.listed_names or ()) > 1:
         duck.execute(connections.gateway, sql)  # Which says what is wrong.
         return Result((), "DROP INDEX")
     statements = {
         number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
     }
-    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=drop_cascades(sql))
+    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=statement.cascades)
     if bare is not None:
         gateway.views.publish(catalog.with_table(without_catalog_index(catalog.tables[bare.key], name[-1])))
     elif distributed is None:
@@ -146,7 +141,7 @@ def drop_unique_index(context: Context, table: Table, name: str) -> bool:
     """Drop the index that keeps a unique key of a table; whether there is one of this name. Raises errors.Error."""
     if _unique_columns(context.gateway, table, name) is None:
         return False
-    drop_index(context, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}")
+    drop_index(context, Statement(f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}"))
     return True
 
 

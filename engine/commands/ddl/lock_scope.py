@@ -24,10 +24,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.markers import GLOBAL_FENCE, TABLE_FENCE
 from ...gateway.shards.definitions import linked_tables, owners_of_index
 from ...parser.classify import StatementKind
-from ...parser.lexer import significant
-from ...parser.references import references
 from ...parser.statement import Statement
-from ...parser.table_lists import dropped_names
 from .distributed_tables import with_index
 from .objects import is_named_in_logs
 from .renewed_indexes import tables_naming
@@ -80,13 +77,13 @@ def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScop
     """Return the scope of DDL on tables or views, or on their columns, indexes or triggers."""
     gateway, text = context.gateway, statement.text
     drops_tables = statement.kind is StatementKind.DROP and statement.object_kind == "TABLE"
-    changed = _keys(gateway, (drops_tables and dropped_names(text)) or [name])
+    changed = _keys(gateway, (drops_tables and statement.listed_names) or [name])
     if statement.kind is StatementKind.CREATE_TABLE and not statement.or_replace:
         if any(gateway.catalog.listed_table(*key) for key in changed):
             return DdlScope()  # The statement fails or does nothing.
     elif (new_name := statement.alteration.renamed_table) is not None:
         changed |= {(schema, new_name.lower()) for schema, _ in changed}
-    parents = [one.name for one in references(significant(text)).names if one.is_parent]
+    parents = [one.name for one in statement.references.names if one.is_parent]
     frozen = _keys(gateway, parents)
     frozen |= {(schema, one[0].lower()) for schema, _ in changed for one in parents if not one[1:]}
     transaction = context.connections.transactions.explicit

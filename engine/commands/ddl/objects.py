@@ -17,8 +17,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.participants.markers import TABLE_FENCE
 from ...gateway.results.result import Result
-from ...parser.bodies import definition_kind
-from ...parser.names import check_spelling, object_name
+from ...parser.names import check_spelling
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
@@ -35,9 +34,9 @@ def create_definition(
 ) -> Result:
     """Run a CREATE VIEW, MACRO, FUNCTION, TYPE or SCHEMA. The caller holds the write lock. Raises errors.Error."""
     sql = statement.text
-    kind = definition_kind(sql, statement.object_kind)
+    kind = statement.definition_kind
     tag = f"CREATE {_TAGS.get(kind, kind)}"
-    name = object_name(sql, statement.object_kind)
+    name = statement.name
     if kind == "VIEW" and not statement.is_temporary and gateway.find_listed(name) is not None:
         raise ProgrammingError(
             f'Existing object "{name[-1]}" is a table, not a view',
@@ -75,9 +74,10 @@ def create_definition(
     return Result((), tag)
 
 
-def drop_definition(gateway: Gateway, connections: SessionConnections, sql: str, kind: str) -> Result:
+def drop_definition(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
     """Run a DROP of a view, macro, function or type, or of what DuckDB alone knows. The caller holds the write lock."""
-    name = object_name(sql, kind.split()[-1] if kind else "")
+    sql = statement.text
+    kind, name = statement.object_kind, statement.name
     stored = {"FUNCTION": "MACRO", "FUNCTION TABLE": "MACRO TABLE"}.get(kind, kind)
     tag = f"DROP {_TAGS.get(stored, stored)}"
     if is_elsewhere(gateway, kind, name):

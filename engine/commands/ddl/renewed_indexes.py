@@ -17,7 +17,7 @@ from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import texts_of, texts_of_indexed
-from ...parser.lexer import significant
+from ...parser.mentions import identifiers
 from ...storage import duck
 from .catalog_indexes import check_local_index, without_catalog_index
 from .index_detachment import around_indexes
@@ -114,7 +114,7 @@ def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
         return []
     names = {definition.name.lower()}
-    others = [(known.name.lower(), _identifiers(known.sql)) for known in gateway.catalog.definitions]
+    others = [(known.name.lower(), identifiers(known.sql)) for known in gateway.catalog.definitions]
     while more := {name for name, used in others if used & names} - names:
         names |= more  # One macro may call another.
     with gateway.asking() as connection:
@@ -123,9 +123,5 @@ def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
         for key, text in texts_of(connection, keyed).items():
             indexes = _local_indexes(gateway.catalog.tables[key])
             texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
-    found = {(schema.lower(), table.lower()) for schema, table, text in texts if _identifiers(text) & names}
+    found = {(schema.lower(), table.lower()) for schema, table, text in texts if identifiers(text) & names}
     return [table for table in gateway.catalog.ready_tables() if table.key in found]
-
-
-def _identifiers(sql: str) -> set[str]:
-    return {lexeme.identifier.lower() for lexeme in significant(sql)}

@@ -11,8 +11,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.names import schema_on
-from ...parser.names import object_name
-from ...parser.table_lists import drop_cascades
+from ...parser.statement import Statement
 from ...storage import duck
 from .foreign_keys import check_is_not_parent
 from .objects import finish_logs, is_elsewhere, run_and_publish
@@ -20,15 +19,16 @@ from .sequences import dependents_of
 from .tables import finish_drop, without_tables
 
 
-def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def drop_schema(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
     """Run a DROP SCHEMA. The caller holds the write lock. Raises errors.Error."""
-    name = object_name(sql, "SCHEMA")
+    sql = statement.text
+    name = statement.name
     schema = name[-1].lower()
     if schema == "main" or is_elsewhere(gateway, "SCHEMA", name):
         duck.execute(connections.gateway, sql)
         return Result((), "DROP SCHEMA")
     tables = _tables_of(gateway, schema)
-    if tables and not drop_cascades(sql):
+    if tables and not statement.cascades:
         raise ProgrammingError(
             f'Cannot drop entry "{name[-1]}" because there are entries that depend on it.',
             sqlstate="2BP01",

@@ -9,6 +9,7 @@ Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`).
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from ...catalog.model import Sequence
@@ -17,12 +18,10 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...lazy import dataclass
-from ...parser.lexer import Kind
-from ...parser.words import Words
+from ...parser.alter_sequence import Option
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 
-_USAGE = "ALTER SEQUENCE name RESTART [WITH n] | INCREMENT BY n | MINVALUE n | MAXVALUE n | START WITH n | [NO] CYCLE"
 _LARGEST = (1 << 63) - 1
 
 
@@ -48,15 +47,14 @@ class _Shape:
 
 
 def change_options(
-    gateway: Gateway, connections: SessionConnections, sequence: Sequence, words: Words
+    gateway: Gateway, connections: SessionConnections, sequence: Sequence, options: Iterable[Option]
 ) -> None:
     """Give a sequence the options that come next in a statement. The caller holds the write lock.
 
     Raises errors.Error.
     """
-    words.usage = _USAGE
     before = _shape_of(gateway, sequence)
-    after = _changed(before, words)
+    after = _changed(before, options)
     name = f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
     made = replace(
         sequence,
@@ -91,38 +89,25 @@ def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
     return _Shape(start, minimum, maximum, step, cycles, last, first)
 
 
-def _changed(shape: _Shape, words: Words) -> _Shape:
+def _changed(shape: _Shape, options: Iterable[Option]) -> _Shape:
     """The shape with the options that come next."""
     restart: int | None = None
     restarts = False
-    while not words.at_end:
-        if words.take("RESTART"):
-            restarts = True
-            restart = _number(words) if words.take("WITH") or _begins_number(words) else None
-        elif words.take("START"):
-            words.take("WITH")
-            shape = replace(shape, start=_number(words))
-        elif words.take("INCREMENT"):
-            words.take("BY")
-            shape = replace(shape, step=_number(words))
-        elif words.take("MINVALUE"):
-            shape = replace(shape, minimum=_number(words))
-        elif words.take("MAXVALUE"):
-            shape = replace(shape, maximum=_number(words))
-        elif words.take("NO", "MINVALUE"):
-            shape = replace(shape, minimum=1 if shape.step > 0 else -_LARGEST - 1)
-        elif words.take("NO", "MAXVALUE"):
-            shape = replace(shape, maximum=_LARGEST if shape.step > 0 else -1)
-        elif words.take("NO", "CYCLE"):
-            shape = replace(shape, cycles=False)
-        elif words.take("CYCLE"):
-            shape = replace(shape, cycles=True)
-        elif words.take("CACHE"):
-            _number(words)  # Blocks are duckraft's own.
-        elif words.take("AS"):
-            words.name()
-        else:
-            raise words.error()
+    for option, number in options:  # CACHE and AS have no effect.
+        if option == "RESTART":
+            restarts, restart = True, number
+        elif option == "CYCLE":
+            shape = replace(shape, cycles=number is not None)
+        elif option == "MINVALUE":
+            shape = replace(
+                shape, minimum=(1 if shape.step > 0 else -_LARGEST - 1) if number is None else number
+            )
+        elif option == "MAXVALUE":
+            shape = replace(shape, maximum=(_LARGEST if shape.step > 0 else -1) if number is None else number)
+        elif option == "START" and number is not None:
+            shape = replace(shape, start=number)
+        elif option == "INCREMENT" and number is not None:
+            shape = replace(shape, step=number)
     if restarts:
         shape = replace(shape, last=None, first=shape.start if restart is None else restart)
     value = shape.first if shape.last is None else shape.last
@@ -134,15 +119,3 @@ def _changed(shape: _Shape, words: Words) -> _Shape:
             hint="Use RESTART WITH and a value in that range.",
         )
     return shape
-
-
-def _begins_number(words: Words) -> bool:
-    return words.next is not None and (words.next.kind is Kind.NUMBER or words.next.text == "-")
-
-
-def _number(words: Words) -> int:
-    """Step over a whole number. Raises ProgrammingError."""
-    sign = -1 if words.take("-") else 1
-    if words.next is None or words.next.kind is not Kind.NUMBER or not words.next.text.isdigit():
-        raise words.error()
-    return sign * int(words.value())

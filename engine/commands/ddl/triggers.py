@@ -23,14 +23,11 @@ from ...gateway.home import HOME
 from ...gateway.outline import NAME, outline
 from ...gateway.results.result import Result
 from ...parser.alter import Action, Alteration
-from ...parser.bodies import definition_kind
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
 from ...parser.names import check_spelling, name_at
 from ...parser.statement import Statement
-from ...parser.table_lists import dropped_names
-from ...parser.target import name_of_target
-from ...parser.triggers import parse_trigger, trigger_and_table, with_column_renamed
+from ...parser.triggers import parse_trigger, with_column_renamed
 from ...storage import duck
 from ...types import quote_identifier
 
@@ -59,7 +56,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
     sql = statement.text
     done = Result((), "DROP TRIGGER" if statement.kind is StatementKind.DROP else "CREATE TRIGGER")
     duck.parse(connections.gateway, sql)
-    name, table_name = trigger_and_table(sql) or ("", ("",))
+    name, table_name = statement.trigger_head or ("", ("",))
     table = gateway.find_listed(table_name)
     if table is None:
         duck.execute(connections.gateway, sql)
@@ -162,15 +159,13 @@ def _keep(gateway: Gateway, triggers: list[Trigger]) -> None:
 
 def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     """What a statement alters, drops or replaces."""
-    sql, kind = statement.text, statement.target_kind
+    kind = statement.target_kind
     if statement.kind not in (StatementKind.ALTER, StatementKind.DROP):
         if statement.kind not in CREATE_OBJECT or not statement.or_replace:
             return set()
-        kind = definition_kind(sql, kind)
-    several = dropped_names(sql) if statement.kind is StatementKind.DROP and kind == "TABLE" else None
-    names = [
-        name for name in several or [name_of_target(sql) or ()] if name and not gateway.is_elsewhere(name)
-    ]
+        kind = statement.definition_kind
+    several = statement.listed_names if statement.kind is StatementKind.DROP and kind == "TABLE" else None
+    names = [name for name in several or [statement.target or ()] if name and not gateway.is_elsewhere(name)]
     places = [gateway.schema_and_name(name) for name in names]
     return {(_KINDS.get(kind, kind), schema.lower(), name.lower()) for schema, name in places}
 

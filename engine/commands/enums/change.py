@@ -14,6 +14,7 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.enums import Action, RenameType, RenameValue, enum_sql, labels_in
 from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.mentions import identifiers
 from ...parser.names import name_at
 from ...types import Column, quote_identifier, quote_string
 from ..ddl.user_types import with_types_replaced
@@ -76,7 +77,7 @@ class EnumChange:
         """
         if isinstance(self.action, RenameType):
             return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: self.name})
-        named = {lexeme.identifier.lower() for lexeme in significant(sql)}
+        named = identifiers(sql)
         columns = [(column, self._affects(table, column)) for table in tables for column in table.columns]
         ours = {column.name.lower() for column, is_affected in columns if is_affected}
         others = [column for column, is_affected in columns if not is_affected]

@@ -10,7 +10,7 @@ from ...executor.uncommitted_ddl import all_committed
 from ...gateway.home import HOME
 from ...gateway.outline import NAME, Outlined, comments, outline, scratch, written_outline
 from ...gateway.results.result import Result
-from ...parser.lexer import Lexeme
+from ...parser.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 from .distributed_rows import one_moment, rows_of
@@ -28,14 +28,13 @@ _COMMENTED = {
 """By what COMMENT ON calls them: DuckDB's list of them, and the name in it."""
 
 
-def copy_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+def copy_database(context: Context, statement: Statement) -> Result:
     """COPY FROM DATABASE one TO other [(SCHEMA | DATA)]. Raises errors.Error."""
-    words = [lexeme.upper for lexeme in lexemes]
-    if len(lexemes) not in (6, 9) or words[4] != "TO":
+    sql, parsed = statement.text, statement.transfer
+    if parsed is None:
         duck.execute(context.connections.gateway, sql)
         return Result((), "COPY")
-    source, target = lexemes[3].identifier, lexemes[5].identifier
-    parts = {"SCHEMA", "DATA"} if len(lexemes) == 6 else {words[7]}
+    source, target, parts = parsed.source, parsed.target, set(parsed.parts)
     if source.lower() == target.lower() or HOME not in (source.lower(), target.lower()):
         duck.execute(context.connections.gateway, sql)
     elif source.lower() == HOME:

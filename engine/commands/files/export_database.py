@@ -38,7 +38,7 @@ from ...gateway.shards.names import user_table
 from ...parser.classify import StatementKind
 from ...parser.configuration import Configuration
 from ...parser.declared_types import declared_types, redeclared
-from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.lexer import matching_parenthesis, significant
 from ...parser.names import object_name
 from ...parser.sort_keys import sort_clause
 from ...parser.split import split_script
@@ -76,26 +76,24 @@ _LONGEST_ROW_BYTES = 2_000_000
 
 def transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """EXPORT DATABASE, IMPORT DATABASE, COPY FROM DATABASE. Raises errors.Error."""
-    sql = statement.text
     if parameters is not None:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
-    lexemes = significant(sql)
     transaction = context.connections.transactions.explicit
-    if transaction is not None and lexemes[0].upper == "EXPORT":
-        return _export_own(context, transaction, statement, lexemes)
-    if transaction is not None and lexemes[0].upper != "IMPORT":
+    if transaction is not None and statement.verb == "EXPORT":
+        return _export_own(context, transaction, statement)
+    if transaction is not None and statement.verb != "IMPORT":
         raise NotSupportedError(
-            f"{lexemes[0].upper} cannot run inside a transaction block",
+            f"{statement.verb} cannot run inside a transaction block",
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-    match lexemes[0].upper:
+    match statement.verb:
         case "EXPORT":
-            return _export(context, sql, lexemes)
+            return _export(context, statement)
         case "IMPORT":
-            return import_database(context, sql, lexemes)
+            return import_database(context, statement)
         case _:
-            return copy_database(context, sql, lexemes)
+            return copy_database(context, statement)
 
 
 def pragma(context: Context, parsed: Configuration) -> Result | None:
@@ -113,9 +111,7 @@ def pragma(context: Context, parsed: Configuration) -> Result | None:
     return result
 
 
-def _export_own(
-    context: Context, transaction: Transaction, statement: Statement, lexemes: list[Lexeme]
-) -> Result:
+def _export_own(context: Context, transaction: Transaction, statement: Statement) -> Result:
     """EXPORT DATABASE of what a transaction sees. It reads by other connections, as a change of definitions does."""
     if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
         raise NotSupportedError(
@@ -128,28 +124,26 @@ def _export_own(
     if transaction.has_written or transaction.defines:
         with changing_definitions(context, statement):
             pass  # Now other connections see its rows.
-    return _export(context, statement.text, lexemes)
+    return _export(context, statement)
 
 
-def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+def _export(context: Context, statement: Statement) -> Result:
     """EXPORT DATABASE [name TO] 'directory' [(options)]."""
-    named = lexemes[2].identifier if len(lexemes) > 3 and lexemes[3].upper == "TO" else HOME
-    at = 4 if len(lexemes) > 3 and lexemes[3].upper == "TO" else 2
-    if named.lower() != HOME or at >= len(lexemes) or lexemes[at].kind is not Kind.STRING:
-        duck.execute(context.connections.gateway, sql)
+    parts = statement.transfer
+    if parts is None or parts.source.lower() not in ("", HOME):
+        duck.execute(context.connections.gateway, statement.text)
         return Result((), "EXPORT")
-    directory = Path(lexemes[at].value)
-    options = lexemes[at + 1 :]
+    directory = Path(parts.target)
     with (
         all_committed(context),
         outline(context.gateway) as made,
         _coming_into(directory) as folder,
     ):
-        reading, suffix = _reading(context, folder, sql[lexemes[at].end :])
+        reading, suffix = _reading(context, folder, parts.options_sql)
         schema, tables = written_outline(made.connection, folder)
         said = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
         missing = "".join(f"{left_out(view)}\n" for view in made.missing)
-        loads = _write_rows(context, made.connection, folder, tables, suffix, _options(options, sql))
+        loads = _write_rows(context, made.connection, folder, tables, suffix, parts.copy_options)
         (folder / LOAD).write_text(
             "".join(
                 f"COPY {table.sql} FROM {quote_string(f'{directory}/{table.stem}{suffix}')}"
@@ -211,22 +205,6 @@ def _for_rows(reading: str, longest_bytes: int) -> str:
     if longest_bytes <= _LONGEST_ROW_BYTES:
         return reading
     return f"{reading.removesuffix(')')}, max_line_size {longest_bytes})"
-
-
-def _options(lexemes: list[Lexeme], sql: str) -> tuple[str, str]:
-    """The format that the options of an EXPORT name, and the options as those of COPY … TO.
-
-    CSV has a header unless something else is said.
-    """
-    words = [lexeme.upper or lexeme.text.upper() for lexeme in lexemes]
-    given = sql[lexemes[1].start : lexemes[-1].start] if len(lexemes) > 2 else "FORMAT csv"
-    if "FORMAT" not in words and len(lexemes) > 2:
-        given = f"FORMAT csv, {given}"
-    file_format = words[words.index("FORMAT") + 1].strip("'") if "FORMAT" in words else "CSV"
-    return (
-        file_format,
-        f"({given}{', HEADER true' if file_format == 'CSV' and 'HEADER' not in words else ''})",
-    )
 
 
 def _write_rows(

@@ -17,7 +17,6 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import columns_of
 from ...parser.classify import StatementKind
 from ...parser.files import file_sources
-from ...parser.fingerprint import number_parameters
 from ...parser.insert import parse_insert
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
@@ -33,7 +32,7 @@ _ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
 def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
     """Let the session's user know what is guessed about the files that a statement is going to read."""
     try:
-        found = list(_readings(context, statement.in_words(number_parameters(statement.text)), parameters))
+        found = list(_readings(context, statement.in_words(statement.numbered.text), parameters))
     except Error:
         return  # The statement will say it.
     for name, reading in found:

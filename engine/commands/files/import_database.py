@@ -28,8 +28,8 @@ from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.constraints import without_foreign_keys
 from ...parser.declared_types import POSTGRESQL
 from ...parser.insert import CopyParts
-from ...parser.lexer import Kind, Lexeme, significant
-from ...parser.names import folded, object_name
+from ...parser.lexer import significant
+from ...parser.names import folded
 from ...parser.search_path import MAIN, SearchPath
 from ...parser.split import StatementText, split_script
 from ...parser.statement import Statement
@@ -59,12 +59,13 @@ Made = list[tuple[str, tuple[str, ...]]]
 """What was made, in that order: its kind as DROP has it, and its name."""
 
 
-def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+def import_database(context: Context, command: Statement) -> Result:
     """IMPORT DATABASE 'directory'. Raises errors.Error."""
-    if len(lexemes) != 3 or lexemes[2].kind is not Kind.STRING:
+    sql = command.text
+    if command.transfer is None:
         duck.execute(context.connections.gateway, sql)  # DuckDB's own error.
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
-    directory = lexemes[2].value
+    directory = command.transfer.source
     schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
     current = (context.search_path or SearchPath()).current
     if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:
@@ -195,7 +196,7 @@ def _define(
     text = _ORDER.sub(r"\1", text)
     text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=not may_spread), text)
     said = Statement(text)
-    name = object_name(text, said.object_kind) if said.kind in _MAKING else ()
+    name = said.name if said.kind in _MAKING else ()
     if said.kind is StatementKind.CREATE_TABLE and _place(name) in keys_later:
         text = without_foreign_keys(text)
     is_there = said.if_exists and (

@@ -25,7 +25,7 @@ from ...parser.classify import StatementKind
 from ...parser.files import FileSource, file_sources
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import CopyParts, parse_copy
-from ...parser.lexer import Kind, significant
+from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage.directory import file_error
 from ...storage.text_files import blank_lines, refusals
@@ -112,7 +112,7 @@ class _Files:
             return sql, parameters
         for start, end, written in sorted(edits, reverse=True):
             text = text[:start] + written + text[end:]
-        return text, _used(text, parameters)
+        return text, parameters_in(text, parameters) or None
 
     def copy(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
         """A COPY … FROM."""
@@ -152,7 +152,7 @@ class _Files:
         listed = "" if columns is None else f" ({', '.join(map(quote_identifier, columns))})"
         given = ", ".join(f"{name} {value}" for name, value in options.items())
         text = f"{text[: parts.name_end]}{listed} FROM {file}{f' ({given})' if given else ''}"
-        return text, _used(text, parameters)
+        return text, parameters_in(text, parameters) or None
 
     def _with_names(self, source: FileSource) -> list[tuple[int, int, str]]:
         """Edits of a source whose files were copied: a column with their names has those that the user knows."""
@@ -309,16 +309,3 @@ def _as_duckdb_has_it(encoding: str) -> str:
     """An encoding in quotes, by the name that DuckDB has for it if it can read it itself."""
     names = {UTF_8: "'utf-8'", "iso8859-1": "'latin-1'", "utf-16": "'utf-16'"}
     return names.get(codec_of(encoding.strip("'")), encoding)
-
-
-def _used(text: str, parameters: Parameters) -> Parameters:
-    """The parameters that are left in a numbered text, by name."""
-    if parameters is None:
-        return None
-    named = (
-        parameters
-        if isinstance(parameters, Mapping)
-        else {str(number): value for number, value in enumerate(parameters, start=1)}
-    )
-    left = {lexeme.text[1:] for lexeme in significant(text) if lexeme.kind is Kind.PARAMETER}
-    return {name: value for name, value in named.items() if name in left} or None

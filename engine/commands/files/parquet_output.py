@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import re
 import uuid
-from collections.abc import Callable, Sequence
-from itertools import pairwise
+from collections.abc import Callable
 
 from ...errors import Error, Notice
 from ...executor.context import Context
 from ...gateway.results.result import Result, columns_of
 from ...parser.copy_to import parse_copy_to
-from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...storage.file_types import with_texts
@@ -33,9 +31,9 @@ def copy_exactly(
 ) -> Result:
     """Run a COPY … TO. run: runs its text, or another one in its place. Raises errors.Error."""
     found = parse_copy_to(sql)
-    if found is None or not _is_parquet(significant(found.rest)[1:]):
+    if found is None or not found.is_parquet:
         return run(sql, parameters)
-    source, is_table, rest = found.query, found.is_table, found.rest
+    source, is_table, rest = found.query, bool(found.table), found.rest
     connection = context.connections.gateway
     used = parameters_in(source, parameters)
     try:
@@ -63,13 +61,6 @@ def copy_exactly(
             duck.drop_table(connection, rows)
     context.notices.extend(_notice(column.name) for column in columns if column in texts)
     return result
-
-
-def _is_parquet(lexemes: Sequence[Lexeme]) -> bool:
-    for word, value in pairwise(lexemes):
-        if word.upper == "FORMAT":
-            return value.text.strip("'").upper() == "PARQUET"
-    return lexemes[0].kind is Kind.STRING and lexemes[0].text[:-1].lower().endswith(".parquet")
 
 
 def _check(column: Column) -> str:

@@ -16,7 +16,6 @@ from ...parser.statement import Statement
 from ...storage.rows import HANDED_IN
 from ..context import Context
 from .conflict import computed_conflict
-from .job import without_returning
 from .keys.conflicts import kept_conflict
 from .write_target import WriteTarget
 
@@ -88,6 +87,6 @@ def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> b
     return (
         bool(table.shard_key)
         and not kept_conflict(gateway, table, parts)
-        and participant_of(gateway, context.connections, table).can_evaluate(without_returning(parts.tail))
+        and participant_of(gateway, context.connections, table).can_evaluate(parts.on_conflict)
         and computed_conflict(gateway, table, parts) is None
     )

@@ -14,8 +14,6 @@ from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
-from ...parser.writable_ctes import changes_within
 from ...storage.returning import WantsExact
 from ...types import Parameters
 from .. import derived_tables, last_value
@@ -64,11 +62,11 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
 
 def has_changes_within(context: Context, statement: Statement) -> bool:
     """Whether a statement has changes in a WITH that DuckDB cannot make itself: it changes a table of the catalog."""
-    sql = statement.text
-    found = [sql[one.start : one.end] for one in changes_within(sql)]
-    if not found or statement.kind in _RUN_NOTHING:
+    if not statement.nested_writes or statement.kind in _RUN_NOTHING:
         return False
-    names = [name_of_target(text) for text in (*found, sql) if not is_about_temporary(context, text)]
+    names = [
+        one.target for one in (*statement.nested_writes, statement) if not is_about_temporary(context, one)
+    ]
     return any(name and context.gateway.find_placed(name) is not None for name in names)
 
 
@@ -86,10 +84,11 @@ def change_within(
 
 def with_native_changes(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
     """Run a statement whose WITH may change temporary or attached tables, which DuckDB does itself."""
-    sql = statement.text
-    found = changes_within(sql) if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
+    found = (
+        statement.nested_writes if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
+    )
     for one in found:
-        note_change(context, sql[one.start : one.end])
+        note_change(context, one)
     result = run()
     if found:  # DuckDB would roll the changes back if the client closed the result before its last row.
         result.complete(context.gateway.scratch.path)
@@ -149,7 +148,7 @@ def _run(
         }
         table = targets[0].table if targets else None
         if (context.has_own_state or gateway.sequences.may_draw(sql)) and "returning" in sql.lower():
-            _refuse_draws_in_returning(context, sql, is_listed=table is not None)
+            _refuse_draws_in_returning(context, statement, is_listed=table is not None)
         if context.gateway.makes_changes and (
             transaction.isolation is Isolation.SERIALIZABLE
             or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
@@ -159,7 +158,7 @@ def _run(
             participant = participant_of(gateway, connections, some[0].table if some else None)
             stack.enter_context(participant.writing(some))
         if table is None:
-            note_change(context, sql)
+            note_change(context, statement)
         if connections.remote is not None:
             statement, parameters = stack.enter_context(
                 connections.remote.fetching(statement, parameters, table)
@@ -176,12 +175,11 @@ def _run(
         return result if exact is None or wants is not None else exactly(result)
 
 
-def _refuse_draws_in_returning(context: Context, sql: str, *, is_listed: bool) -> None:
+def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
     """For what `is_returned_here` cannot take. is_listed: whether the table is one of the catalog."""
     from .events import drawing
-    from .job import without_returning
 
-    texts = drawing(context, sql[len(without_returning(sql)) :])
+    texts = drawing(context, statement.returning or "")
     if any(is_listed or context.gateway.sequences.advances_any(text) for text in texts):
         raise NotSupportedError(
             "nextval and setval are not supported in RETURNING of this statement",

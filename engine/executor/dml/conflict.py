@@ -24,12 +24,11 @@ from ...gateway.participants.upserts import Resolution, merge_sql, replacing, sa
 from ...gateway.results.result import Result
 from ...parser.determinism import is_replayable_expression
 from ...parser.insert import ConflictUpdate, InsertParts, parse_conflict
-from ...parser.lexer import significant
+from ...parser.mentions import keywords
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .duplicate_keys import repeated_rows, tell_repeated
-from .job import without_returning
 from .keys.conflicts import keep_first
 from .merge import run_merge
 from .replayability import own_names, unsteady_defaults
@@ -52,8 +51,8 @@ def computed_conflict(
 
     is_needed: it must for a reason of the caller's.
     """
-    clause = without_returning(parts.tail)
-    if any(lexeme.upper == "DEFAULT" for lexeme in significant(clause)):
+    clause = parts.on_conflict
+    if "DEFAULT" in keywords(clause):
         is_needed = is_needed or bool(unsteady_defaults(gateway, insertable_columns(gateway, table)))
     if not is_needed and is_replayable_expression(clause, own_names(gateway)):
         return moving_conflict(table, parts)

@@ -13,10 +13,10 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.statements import counted
 from ...gateway.results.result import Result, columns_of
 from ...lazy import dataclass
-from ...parser.fingerprint import number_parameters
 from ...parser.insert import CopyParts, parse_copy
 from ...parser.lexer import Kind, significant
 from ...parser.parameters import check_parameters, parameters_in
+from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier, quote_string
 from .given_rows import with_defaults
@@ -70,13 +70,14 @@ def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyPar
 def run_copy(
     gateway: Gateway,
     connections: SessionConnections,
-    sql: str,
+    statement: Statement,
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
     """Run a COPY … FROM. Raises errors.Error; then no shard has changed."""
-    numbered = number_parameters(sql)
-    parts = parse_copy(numbered)
+    sql = statement.text
+    numbered = statement.numbered.text
+    parts = statement.numbered.copy_from
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         duck.execute(connections.gateway, sql, parameters)
@@ -120,13 +121,14 @@ def copied_rows(
 
 
 def as_insert(
-    gateway: Gateway, connections: SessionConnections, text: str, parameters: Parameters, rows: str
+    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, rows: str
 ) -> tuple[str, str] | None:
     """A COPY … FROM with numbered parameters as the query that reads its file, and an INSERT of the rows of `rows`.
 
     None if it is about no table of the catalog. Raises errors.Error.
     """
-    parts = parse_copy(text)
+    text = statement.text
+    parts = statement.copy_from
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         return None

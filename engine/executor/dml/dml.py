@@ -29,14 +29,11 @@ from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.dml import ChangeParts, parse_change
-from ...parser.fingerprint import number_parameters
-from ...parser.insert import parse_copy, parse_insert
-from ...parser.lexer import significant
+from ...parser.dml import ChangeParts
 from ...parser.parameters import check_parameters
 from ...parser.sequences import draws
 from ...parser.statement import Statement
-from ...parser.table_lists import on_one, truncated_names
+from ...parser.table_lists import on_one
 from ...planner.analysis import Analysis, TableRef, analyse
 from ...planner.colocation import aligned
 from ...planner.comparison import Constant, constant_of
@@ -70,20 +67,21 @@ def run(
 
     old_rows: a table of the gateway's connection that gets the rows which an UPDATE changes, as they were.
     """
-    sql = statement.text
     match statement.kind:
         case StatementKind.INSERT:
-            return run_insert(gateway, connections, sql, parameters, targets[0] if targets else None)
+            return run_insert(gateway, connections, statement, parameters, targets[0] if targets else None)
         case StatementKind.COPY_FROM:
-            return run_copy(gateway, connections, sql, parameters, targets[0] if targets else None)
+            return run_copy(gateway, connections, statement, parameters, targets[0] if targets else None)
         case StatementKind.TRUNCATE:
             with gateway.transactions.memory.reserve(is_long=True):  # It loads indexes that are on disk, too.
-                return _truncate(gateway, connections, sql)
+                return _truncate(gateway, connections, statement)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
-                return _change(gateway, connections, sql, parameters, "DELETE", old_rows)
+                return _change(gateway, connections, statement, parameters, "DELETE", old_rows)
         case _:
-            return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
+            return _change(
+                gateway, connections, statement, parameters, statement.kind.value.upper(), old_rows
+            )
 
 
 def routes_of_change(
@@ -96,16 +94,15 @@ def routes_of_change(
 
     Raises errors.Error for a statement that could not run.
     """
-    sql = statement.text
     match statement.kind:
         case StatementKind.INSERT | StatementKind.COPY_FROM:
-            routes = _routes_of_insert(gateway, sql, parameters, statement.kind)
+            routes = _routes_of_insert(gateway, statement.numbered, parameters)
         case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
-            routes = _routes_of_rows(gateway, connections, sql, parameters)
+            routes = _routes_of_rows(gateway, connections, statement, parameters)
         case StatementKind.TRUNCATE:
             return [
                 TableRoute(table, table.name, _all_shards(table), "all rows are deleted")
-                for table in truncated_tables(gateway, sql)
+                for table in truncated_tables(gateway, statement)
             ]
         case _:
             raise NotSupportedError(
@@ -114,23 +111,20 @@ def routes_of_change(
             )
     if not routes:
         # Not about our tables: DuckDB knows whether it could run.
-        check(connections.gateway, Composed(((sql, 0),)), parameters)
+        check(connections.gateway, Composed(((statement.text, 0),)), parameters)
     return routes
 
 
-def _routes_of_insert(
-    gateway: Gateway, sql: str, parameters: Parameters, kind: StatementKind
-) -> list[TableRoute]:
-    sql = number_parameters(sql)
-    parts = parse_insert(sql) if kind is StatementKind.INSERT else None
-    target = parts if kind is StatementKind.INSERT else parse_copy(sql)
+def _routes_of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -> list[TableRoute]:
+    parts = statement.insert
+    target = parts if statement.kind is StatementKind.INSERT else statement.copy_from
     table = gateway.find_placed(target.name) if target is not None else None
     if table is None:
         return []
     if table.is_reference:
         return [TableRoute(table, table.name, (0,), "reference table: every row is written to every copy")]
     if parts is not None:
-        number = values_shard(gateway, table, parts, sql, parameters)
+        number = values_shard(gateway, table, parts, statement.text, parameters)
         if number is not None:
             shard = table.placements.index(number)
             return [TableRoute(table, table.name, (shard,), "all listed keys belong to this shard")]
@@ -176,14 +170,15 @@ class PlannedChange:
 def _change(
     gateway: Gateway,
     connections: SessionConnections,
-    sql: str,
+    statement: Statement,
     parameters: Parameters,
     verb: str,
     old_rows: str,
 ) -> Result:
-    planned = planned_change(gateway, sql, parameters)
+    sql = statement.text
+    planned = planned_change(gateway, statement, parameters)
     if planned is None:
-        return _elsewhere(gateway, connections, sql, parameters, verb)
+        return _elsewhere(gateway, connections, statement, parameters, verb)
     is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
     table, participant = planned.table, participant_of(gateway, connections, planned.table)
     if (
@@ -212,20 +207,26 @@ def _reads_changed_reference(connections: SessionConnections, planned: PlannedCh
 
 
 def _elsewhere(
-    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, verb: str
+    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, verb: str
 ) -> Result:
     """Run what is not about a table of the catalog: DuckDB changes a temporary table, or says what is wrong."""
+    sql = statement.text
     connections.transactions.show_own(sql)
     try:
         with connections.snapshots.one_moment():
             whole = Composed(((sql, 0),))
             return run_whole(
-                connections, connections.gateway, whole, parameters, verb, returning=_returns(sql)
+                connections,
+                connections.gateway,
+                whole,
+                parameters,
+                verb,
+                returning=statement.returning is not None,
             )
     except ProgrammingError as error:
         known = {table.name.lower() for table in gateway.catalog.listed_tables()}
-        named = any(lexeme.identifier.lower() in known for lexeme in significant(sql))
-        if error.sqlstate == "42601" or not named or parse_change(sql) is not None:
+        named = not known.isdisjoint(statement.identifiers)
+        if error.sqlstate == "42601" or not named or statement.change is not None:
             raise
         raise NotSupportedError(
             f"this form of {verb} is not supported for a sharded table",
@@ -234,12 +235,12 @@ def _elsewhere(
 
 
 def _routes_of_rows(
-    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
+    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
 ) -> list[TableRoute]:
-    planned = planned_change(gateway, sql, parameters)
+    planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return []
-    with numbered_from(sql):
+    with numbered_from(statement.text):
         _judged_target(gateway, connections, planned, parameters)
     return list(planned.routes)
 
@@ -251,10 +252,10 @@ def _judged_target(
     return target_of(gateway, connections, planned.table, planned.parts, planned.text, shards, parameters)
 
 
-def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> PlannedChange | None:
+def planned_change(gateway: Gateway, statement: Statement, parameters: Parameters) -> PlannedChange | None:
     """How an UPDATE, DELETE or MERGE runs; None if it is not about a table of the catalog, or not readable."""
-    text = number_parameters(sql)
-    parts = parse_change(text)
+    text = statement.numbered.text
+    parts = statement.numbered.change
     table = gateway.find_placed(parts.target) if parts is not None else None
     if parts is None or table is None:
         return None
@@ -342,28 +343,24 @@ def _why_not_alone(
     return None
 
 
-def _returns(sql: str) -> bool:
-    return any(lexeme.upper == "RETURNING" for lexeme in significant(sql))
-
-
-def truncated_tables(gateway: Gateway, sql: str) -> list[Table]:
+def truncated_tables(gateway: Gateway, statement: Statement) -> list[Table]:
     """The tables of the catalog that a TRUNCATE names."""
-    found = [gateway.find_placed(name) for name in truncated_names(sql) or ()]
+    found = [gateway.find_placed(name) for name in statement.listed_names or ()]
     return [table for table in found if table is not None]
 
 
-def _truncate(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
-    names = truncated_names(sql)
+def _truncate(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
+    names = statement.listed_names
     count = 0
     for text in (
-        [sql]
+        [statement.text]
         if names is None
         else [on_one("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
     ):
         # Temporary tables, or such as there are none.
         connection = duck.execute(connections.gateway, text)
         count += duck.guarded(connection.fetchall)[0][0]
-    for table in truncated_tables(gateway, sql):
+    for table in truncated_tables(gateway, statement):
         participant, text = participant_of(gateway, connections, table), f"DELETE FROM {user_table(table)}"
         results = participant.execute(table, _all_shards(table), text, None, returning=False)
         count += sum(result.rowcount for result in results)

@@ -15,7 +15,7 @@ from ...errors import Error
 from ...gateway.columns import Described, Insertable, described_columns
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.insert import InsertParts, parse_insert
+from ...parser.insert import InsertParts
 from ...parser.lexer import Kind
 from ...parser.reader import Reader
 from ...parser.sequences import draws, sequence_names
@@ -88,7 +88,7 @@ def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
     """A change, with its serial values if it inserts a few rows and draws nothing else. Raises errors.Error."""
     text = statement.text
     may_draw = statement.kind is StatementKind.INSERT and context.gateway.catalog.sequences
-    parts = parse_insert(text) if may_draw and len(text) <= LONGEST_TEXT else None
+    parts = statement.insert if may_draw and len(text) <= LONGEST_TEXT else None
     found = None if parts is None else drawing_keys(context, parts)
     if parts is None or found is None:
         yield statement

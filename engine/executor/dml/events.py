@@ -14,13 +14,11 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.lookup import participant_of
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.dml import parse_change, without_schema
-from ...parser.fingerprint import number_parameters
+from ...parser.dml import without_schema
 from ...parser.insert import parse_insert
-from ...parser.reader import Reader
 from ...parser.sequences import drawing_texts
 from ...parser.statement import Statement
-from ...parser.table_lists import on_one, truncated_names
+from ...parser.table_lists import on_one
 from ...types import quote_identifier
 from ..context import Context
 
@@ -170,12 +168,8 @@ def has_triggers(gateway: Gateway, statement: Statement) -> bool:
 def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
     """One for each table of the catalog that a change names as its target."""
     name, tag = _EVENTS[statement.kind]
-    text = number_parameters(statement.text)
-    reader = Reader(text)
-    at = reader.find(0, "RETURNING")
-    listed = None if at is None else reader.piece(at + 1, reader.end)
-    head = text[: reader.lexemes[(at if at and listed else reader.end) - 1].end]
-    parts = parse_change(text) if name in ("UPDATE", "DELETE") else None
+    head, listed = statement.numbered.head_and_returning
+    parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None
     columns = {column.lower() for column in parts.clauses[0].columns or ()} if parts else set()
     known = gateway.shared(TableTriggers).by_table()
     return [
@@ -185,7 +179,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
             tag,
             tuple(one for one in known.get(table.key, ()) if _fires(one, name, columns)),
             on_one("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
-            None if listed is None else without_schema(listed.text, table.schema, table.name),
+            None if listed is None else without_schema(listed, table.schema, table.name),
             (parts and parts.alias) or table.name,
         )
         for table in _tables(gateway, statement)
@@ -193,7 +187,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
 
 
 def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
-    several = truncated_names(statement.text) if statement.kind is StatementKind.TRUNCATE else None
+    several = statement.listed_names if statement.kind is StatementKind.TRUNCATE else None
     found = [gateway.find_placed(name) for name in several or [statement.target or ()] if name]
     return list({table.key: table for table in found if table is not None}.values())
 

@@ -32,6 +32,7 @@ from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts, parse_conflict, parse_insert
 from ...parser.parameters import check_parameters
 from ...parser.sequences import draws
+from ...parser.statement import Statement
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...sharding import SpreadStrategy
@@ -50,7 +51,7 @@ from .conflict import (
 )
 from .duplicate_keys import tell_repeated
 from .given_rows import STAGING, cast_query, given_columns, staging, with_names
-from .job import Load, without_returning
+from .job import Load
 from .keys.conflicts import keep_first, kept_conflict, without_conflicts
 from .load import load
 from .pinned_keys import PinnedRows
@@ -70,7 +71,7 @@ _LISTED_COLUMNS = regex(
 def run_insert(
     gateway: Gateway,
     connections: SessionConnections,
-    sql: str,
+    statement: Statement,
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
@@ -78,18 +79,19 @@ def run_insert(
 
     Raises errors.Error; then no shard has changed.
     """
-    with numbered_from(sql):
-        return _insert(gateway, connections, number_parameters(sql), parameters, locked)
+    with numbered_from(statement.text):
+        return _insert(gateway, connections, statement.numbered, parameters, locked)
 
 
 def _insert(
     gateway: Gateway,
     connections: SessionConnections,
-    sql: str,
+    statement: Statement,
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    parts = parse_insert(sql)
+    sql = statement.text
+    parts = statement.insert
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         # Not one of our tables: a temporary one, or DuckDB's own error.
@@ -147,9 +149,7 @@ def _load(
         kept = kept_conflict(gateway, table, parts)
         if kept and parts.verb == "INSERT OR REPLACE INTO":
             parts = as_update(parts, columns, kept[0].columns)
-        is_needed = (bool(kept) and not parts.ignores) or not participant.can_evaluate(
-            without_returning(parts.tail)
-        )
+        is_needed = (bool(kept) and not parts.ignores) or not participant.can_evaluate(parts.on_conflict)
         conflict = computed_conflict(gateway, table, parts, is_needed=is_staged or is_needed)
         invariant(not (is_batch and (kept or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"

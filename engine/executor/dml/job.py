@@ -16,8 +16,7 @@ from ...gateway.participants.interface import Write
 from ...gateway.participants.placed_rows import shard_sql
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
-from ...parser.brackets import find_word
-from ...parser.lexer import significant
+from ...parser.returning import split_returning
 from ...parser.sort_keys import order_by, sort_terms
 from ...sharding.values import sql_literal
 from ...types import Column, Parameters, Row, quote_identifier
@@ -66,7 +65,7 @@ class Load:
     @property
     def write(self) -> Write:
         """The INSERT that each shard runs for its rows. It sorts them, unless their order matters."""
-        conflict = without_returning(self.tail)
+        conflict = split_returning(self.tail)[0]
         names = ", ".join(map(quote_identifier, self.columns))
         columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
         is_reordered = not (self.keeps_first or self.returning or self.table.is_distributed)
@@ -101,12 +100,6 @@ class Loaded:
     returned: list[Row]
     columns: Sequence[Column]
     lost: int = 0
-
-
-def without_returning(tail: str) -> str:
-    """What follows the rows of an INSERT, up to RETURNING."""
-    lexemes = significant(tail)
-    return tail if (at := find_word(lexemes, "RETURNING")) is None else tail[: lexemes[at].start]
 
 
 def no_shard(table: Table, key: Sequence[Any]) -> NoShardError:

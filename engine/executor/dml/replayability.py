@@ -13,7 +13,7 @@ from ...gateway.columns import Insertable, insertable_columns
 from ...gateway.gateway import Gateway
 from ...parser.determinism import is_replayable, is_replayable_expression, without_instants
 from ...parser.insert import parse_insert
-from ...parser.lexer import significant
+from ...parser.mentions import keywords
 
 
 def own_names(gateway: Gateway) -> frozenset[str]:
@@ -27,7 +27,7 @@ def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
     steady, own = without_instants(text), own_names(gateway)
     if not is_replayable(steady, own=own):
         return False
-    words = {lexeme.upper for lexeme in significant(text)}
+    words = keywords(text)
     uses_defaults = "INSERT" in words or "DEFAULT" in words
     unsteady = (
         unsteady_defaults(gateway, insertable_columns(gateway, table)) if uses_defaults else frozenset()

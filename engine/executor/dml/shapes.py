@@ -21,8 +21,7 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.determinism import is_replayable, without_instants
-from ...parser.fingerprint import fingerprint, number_parameters, with_literals
-from ...parser.insert import parse_insert
+from ...parser.fingerprint import fingerprint, with_literals
 from ...parser.lexer import Kind, significant
 from ...parser.statement import Statement
 from ...planner.comparison import Constant
@@ -144,27 +143,23 @@ class WriteShapes:
         markers = markers_of(shape, literals)
         if markers is None:
             return None
-        text = number_parameters(with_literals(shape, markers))
-        kind = Statement(text).kind
+        statement = Statement(with_literals(shape, markers)).numbered
+        kind = statement.kind
         if kind is StatementKind.INSERT:
-            found = self._insert(text)
+            found = self._insert(statement)
         elif kind in (StatementKind.UPDATE, StatementKind.DELETE):
-            found = self._change(text, parameters)
+            found = self._change(statement, parameters)
         else:
             return None
-        if (
-            found is None
-            or self._targets.related(found.table)
-            or has_triggers(self._gateway, Statement(text))
-        ):
+        if found is None or self._targets.related(found.table) or has_triggers(self._gateway, statement):
             return None
-        breaks = self._gateway.shared(KeptKeys).of(found.table).broken_by(change := change_of(kind, text))
+        breaks = self._gateway.shared(KeptKeys).of(found.table).broken_by(change := change_of(statement))
         if breaks:
             if any(one.is_distributed for one in self._gateway.catalog.linked_with(found.table)):
                 return (
                     None  # Values are locked in the groups that have been written, so the check comes last.
                 )
-            keys = self._inserted_keys(found, text, breaks, markers) if change.only_inserts else None
+            keys = self._inserted_keys(found, statement, breaks, markers) if change.only_inserts else None
             if keys is None:
                 return None
             found = replace(found, keys=keys)
@@ -174,16 +169,17 @@ class WriteShapes:
         return None if pinned is None else replace(found, pinned=pinned)
 
     def _inserted_keys(
-        self, shape: WriteShape, text: str, breaks: TableKeys, markers: Sequence[str]
+        self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
     ) -> InsertedKeys | None:
-        parts = parse_insert(text)
+        parts = statement.insert
         if parts is None or parts.resolves or shape.pinned.count != 1:
             return None
-        rows = ListedRows(self._gateway, shape.table, parts, text)
+        rows = ListedRows(self._gateway, shape.table, parts, statement.text)
         return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
 
-    def _insert(self, text: str) -> WriteShape | None:
-        parts = parse_insert(text)
+    def _insert(self, statement: Statement) -> WriteShape | None:
+        text = statement.text
+        parts = statement.insert
         table = None if parts is None else self._gateway.find_placed(parts.name)
         if parts is None or table is None:
             return None
@@ -202,8 +198,9 @@ class WriteShapes:
             pinned,
         )
 
-    def _change(self, text: str, parameters: Parameters) -> WriteShape | None:
-        planned = planned_change(self._gateway, text, parameters)
+    def _change(self, statement: Statement, parameters: Parameters) -> WriteShape | None:
+        text = statement.text
+        planned = planned_change(self._gateway, statement, parameters)
         if planned is None or planned.pinned is None or planned.places_rows:
             return None
         parts = planned.parts

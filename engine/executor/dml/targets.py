@@ -17,8 +17,6 @@ from ...errors import NotSupportedError
 from ...gateway.constraints.enforced_keys import KeptKeys
 from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
-from ...parser.fingerprint import number_parameters
-from ...parser.insert import parse_copy, parse_insert
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Parameters
@@ -44,11 +42,10 @@ class WriteTargets:
 
         The caller keeps definitions from changing. Raises errors.Error for a statement that could not run.
         """
-        sql = statement.text
         if statement.kind is StatementKind.TRUNCATE:
-            found = [_whole(table) for table in truncated_tables(self._gateway, sql)]
+            found = [_whole(table) for table in truncated_tables(self._gateway, statement)]
         else:
-            target = self._target(sql, parameters, statement.kind)
+            target = self._target(statement, parameters)
             found = [] if target is None else [target]
         targets = [self._with_related(self._with_keys(target, statement)) for target in found]
         return tuple(target for several in targets for target in several)
@@ -58,7 +55,7 @@ class WriteTargets:
         kept = self._kept.of(target.table)
         if not kept:
             return target
-        change = change_of(statement.kind, statement.text)
+        change = change_of(statement)
         breaks = kept.broken_by(change)
         if (
             breaks
@@ -89,29 +86,28 @@ class WriteTargets:
                 self._relations = (catalog.version, found)
         return [catalog.tables[key] for key in sorted(found.get(table.key, ())) if key in catalog.tables]
 
-    def _target(self, sql: str, parameters: Parameters, kind: StatementKind) -> WriteTarget | None:
-        match kind:
+    def _target(self, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+        match statement.kind:
             case StatementKind.INSERT:
-                return _of_insert(self._gateway, sql, parameters)
+                return _of_insert(self._gateway, statement.numbered, parameters)
             case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
-                return _of_change(self._gateway, sql, parameters)
+                return _of_change(self._gateway, statement, parameters)
             case StatementKind.COPY_FROM:
-                copied = parse_copy(number_parameters(sql))
+                copied = statement.numbered.copy_from
                 table = None if copied is None else self._gateway.find_placed(copied.name)
             case _:
-                raise NotSupportedError(f"{kind.value.upper()} does not modify rows")
+                raise NotSupportedError(f"{statement.kind.value.upper()} does not modify rows")
         return None if table is None else _whole(table)
 
 
-def _of_insert(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarget | None:
-    sql = number_parameters(sql)
-    parts = parse_insert(sql)
+def _of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+    parts = statement.insert
     table = None if parts is None else gateway.find_placed(parts.name)
     if parts is None or table is None:
         return None
     if table.is_reference:
         return _whole(table)
-    pinned = pinned_values(gateway, table, parts, sql)
+    pinned = pinned_values(gateway, table, parts, statement.text)
     if isinstance(pinned, DealtRows):
         keys = pinned.keys()
         return WriteTarget(table, (keys[0][0],), keys, turn=keys[0][0])
@@ -121,8 +117,8 @@ def _of_insert(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarge
     return WriteTarget(table, tuple(sorted(shards)), pinned.keys(parameters))
 
 
-def _of_change(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarget | None:
-    planned = planned_change(gateway, sql, parameters)
+def _of_change(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+    planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return None
     table = planned.table

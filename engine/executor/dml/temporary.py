@@ -15,16 +15,13 @@ from ...gateway.composed import Composed
 from ...gateway.fixed_names import KnownNames, mentioning
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import all_texts
-from ...parser.advisory import parse_advisory
-from ...parser.bodies import definition_kind
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.lexer import Kind, significant
-from ...parser.locking import parse_row_locks
-from ...parser.names import folded, object_name
-from ...parser.references import Sort, references
+from ...parser.mentions import identifiers
+from ...parser.names import folded
+from ...parser.references import Sort
 from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
-from ...parser.target import name_of_target
 from ...storage import duck
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
@@ -87,9 +84,9 @@ def spelled_out(context: Context, statement: Statement) -> Statement | None:
     """An UPDATE, DELETE or MERGE of a table of the database, with the temporary ones that it reads named in full: no
     shard takes them for its own then. None for every other statement."""
     sql = statement.text
-    if statement.kind not in ROW_WRITES & _ANALYSED or is_about_temporary(context, sql):
+    if statement.kind not in ROW_WRITES & _ANALYSED or is_about_temporary(context, statement):
         return None
-    for one in sorted(references(significant(sql)).names, key=lambda one: -one.start):
+    for one in sorted(statement.references.names, key=lambda one: -one.start):
         is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
         if one.sort is Sort.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
             sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
@@ -100,9 +97,8 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
     """Raise NotSupportedError for a lasting view or macro over a relation that means another one in this session."""
     if statement.object_kind == "TRIGGER":
         return  # Its body is looked at whenever it fires.
-    sql = statement.text
-    schema, last = context.gateway.schema_and_name(object_name(sql, statement.object_kind))
-    definition = Definition(definition_kind(sql, statement.object_kind), schema, last, sql)
+    schema, last = context.gateway.schema_and_name(statement.name)
+    definition = Definition(statement.definition_kind, schema, last, statement.text)
     with context.gateway.asking(about_rows=False) as connection:
         (known,) = mentioning(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
@@ -123,34 +119,34 @@ def check_leaves_tables(context: Context, statement: Statement) -> None:
     the place of their own."""
     if statement.object_kind not in ("MACRO", "FUNCTION"):
         return
-    name = object_name(statement.text, statement.object_kind)[-1]
+    name = statement.name[-1]
     if not context.gateway.has_macro(name.lower()):
         return
     with context.gateway.asking(about_rows=False) as connection:
         texts = all_texts(connection)
     for table, text in texts:
-        if any(lexeme.identifier.lower() == name.lower() for lexeme in significant(text)):
+        if name.lower() in identifiers(text):
             raise NotSupportedError(
                 f'table "{table}" calls macro "{name}", which is hidden by a temporary macro in this session',
                 hint="Use a different name for the temporary macro.",
             )
 
 
-def is_about_temporary(context: Context, sql: str) -> bool:
+def is_about_temporary(context: Context, statement: Statement) -> bool:
     """Whether what a statement changes or drops is one of the session's temporary tables or views."""
-    target = name_of_target(sql)
+    target = statement.target
     return target is not None and (
         (len(target) == 1 and folded(target[0]) in context.temporaries) or target[0].lower() == "temp"
     )
 
 
-def note_change(context: Context, sql: str) -> None:
+def note_change(context: Context, statement: Statement) -> None:
     """Tell the open transaction if a change is of a temporary or an attached table. Raises errors.Error."""
     connections = context.connections
     has_any = context.temporaries or context.gateway.has_foreign_functions
-    if not has_any or connections.transactions.explicit is None or (name := name_of_target(sql)) is None:
+    if not has_any or connections.transactions.explicit is None or (name := statement.target) is None:
         return
-    if is_about_temporary(context, sql):
+    if is_about_temporary(context, statement):
         connections.transactions.beside.keep_rows(connections.gateway, name[-1])
     elif context.gateway.is_elsewhere(name):
         connections.transactions.beside.has_lasting = True
@@ -161,21 +157,23 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
     sql = statement.text
     connection = context.connections.gateway
     fill_system_tables(context.gateway, sql)
-    if statement.kind in _QUERIES or _takes_no_locks(sql, statement.kind):
+    if statement.kind in _QUERIES or _takes_no_locks(statement):
         return stream(context, connection, sql, parameters)
     if len(one_by_one(sql)) > 1:
         raise unclear()
-    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
+    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(
+        context, statement
+    ):
         verb = statement.kind.value.upper()
         if statement.kind in (*ROW_WRITES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
-            note_change(context, sql)
+            note_change(context, statement)
         if statement.kind not in ROW_WRITES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)
         from ...gateway.participants.statements import run_whole
         from .returning import exactly, wants_exact
 
-        returning = any(lexeme.upper == "RETURNING" for lexeme in significant(sql))
+        returning = statement.returning is not None
         context.connections.wants_exact = wants_exact(context.wants_returned, sql, None)
         tag = "INSERT 0" if verb == "INSERT" else verb
         whole = Composed(((sql, 0),))
@@ -195,8 +193,8 @@ def unclear() -> NotSupportedError:
     )
 
 
-def _takes_no_locks(sql: str, kind: StatementKind) -> bool:
+def _takes_no_locks(statement: Statement) -> bool:
     """Whether a statement that may be a query with locks is one without."""
-    if kind is StatementKind.ROW_LOCKS:
-        return parse_row_locks(sql) is None
-    return kind is StatementKind.ADVISORY and parse_advisory(sql) is None
+    if statement.kind is StatementKind.ROW_LOCKS:
+        return statement.row_locks is None
+    return statement.kind is StatementKind.ADVISORY and statement.advisory is None

@@ -19,7 +19,6 @@ from ...gateway.composed import Composed, at_position, check
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.fingerprint import number_parameters
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
 from ...parser.writable_ctes import changes_within, shared_before, with_common
@@ -43,7 +42,7 @@ from .temporary import hides, is_about_temporary, unclear
 def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
     """Run a change with its triggers. Raises errors.Error; then its transaction has failed."""
     with one_transaction(context, partial(uses_of, context, statement)), ExitStack() as stack:
-        check_parameters(number_parameters(statement.text), parameters)
+        check_parameters(statement.numbered.text, parameters)
         return _Steps(context, step, stack).change(statement, parameters)
 
 
@@ -64,7 +63,7 @@ def run_within(
         raise unclear()
     if statement.kind is not StatementKind.CREATE_TABLE:  # Which may have clauses of ours.
         duck.parse(context.connections.gateway, statement.text)
-    text = number_parameters(statement.text)
+    text = statement.numbered.text
     check_parameters(text, parameters)
     with (
         one_transaction(context, partial(uses_of, context, statement)),
@@ -144,7 +143,7 @@ class _Steps:
     def _given(self, statement: Statement, parameters: Parameters) -> str:
         """Run a change: a table with the rows of its RETURNING or, without one, with how many it has changed."""
         context = self.context
-        events = [] if is_about_temporary(context, statement.text) else events_of(context.gateway, statement)
+        events = [] if is_about_temporary(context, statement) else events_of(context.gateway, statement)
         if not events:
             # DuckDB changes such a table itself, or says that there is none.
             if (remote := context.connections.remote) is not None:
@@ -194,7 +193,9 @@ class _Steps:
             with at_position(None):
                 check(context.connections.gateway, Composed(((event.judged(rows), None),)), parameters)
         if event.tag == "COPY":
-            query, insert = as_insert(context.gateway, context.connections, head, parameters, "") or ("", "")
+            query, insert = as_insert(
+                context.gateway, context.connections, Statement(head), parameters, ""
+            ) or ("", "")
             head = insert + query
 
         def run(sql: str, wants: WantsExact) -> Result:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.lexer import Kind, Lexeme
+from ...parser.mentions import identifiers
 
 _FUNCTIONS = frozenset(
     {
@@ -59,7 +60,7 @@ _FUNCTIONS = frozenset(
 
 def calls_unsteady_function(sql: str) -> bool:
     """Whether a text may call one of them. True too often rather than too seldom: a column may be called so."""
-    return any(lexeme.identifier.lower() in _FUNCTIONS for lexeme in significant(sql))
+    return not identifiers(sql).isdisjoint(_FUNCTIONS)
 
 
 _WORDS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP"})

@@ -15,7 +15,7 @@ from ...errors import DataError, ProgrammingError
 from ...gateway.composed import at_position
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.isolation import Isolation
-from ...parser.lexer import Lexeme, significant
+from ...parser.lexer import Lexeme
 from ...parser.references import Reference, Sort, references
 from ...parser.statement import Statement
 from ...parser.text_cache import by_text
@@ -40,7 +40,7 @@ def run_merged(context: Context, statement: Statement, run: Callable[[Statement]
     named = {key for key, one in catalog.options.items() if one.is_incremental and key[1] in written}
     if not named or statement.kind not in (StatementKind.QUERY, StatementKind.EXPLAIN):
         return None
-    lexemes = [one for one in significant(statement.text) if one.start >= _query_start(statement)]
+    lexemes = [one for one in statement.lexemes if one.start >= _query_start(statement)]
     if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _BEGINNINGS:
         return None
     views, relations = context.gateway.shared(IncrementalViews), _relations(context, lexemes)

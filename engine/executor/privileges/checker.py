@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from ...access.native import native_names
 from ...access.principal import Principal
 from ...access.rights import Right
-from ...parser.lexer import Kind, Lexeme, significant
+from ...parser.mentions import calls_in_definition
 from ...parser.statement import Statement
 from ...storage import duck
 from .object_checks import Judge
@@ -19,10 +19,6 @@ from .uses import Name, unreadable, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ..context import Context
-
-QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
-"""Words that a definition has only where there is a query in it."""
-_WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})
 
 
 class Checker:
@@ -66,22 +62,17 @@ class Checker:
         """Check a query."""
         self.judge.check(uses_of_query(self.connection, sql))
 
-    def expressions(self, lexemes: list[Lexeme], sql: str) -> None:
-        """Check the expressions from the first of these lexemes to the last."""
-        if lexemes:
-            text = sql[lexemes[0].start : lexemes[-1].end]
+    def expressions(self, text: str) -> None:
+        """Check a list of expressions, which may be empty."""
+        if text:
             self.judge.check(uses_of_expressions(self.connection, text))
 
     def words(self, sql: str) -> None:
         """Check a definition by its words: no queries in it, and no calls that are not permitted."""
-        lexemes = significant(sql)
-        for index, lexeme in enumerate(lexemes):
-            opening = lexemes[index + 1] if index + 1 < len(lexemes) else None
-            if _begins_query(lexemes, index) or lexeme.kind is Kind.UNFINISHED:
-                raise unreadable()
-            if opening is not None and opening.text == "(" and lexeme.kind in (Kind.WORD, Kind.QUOTED):
-                constant = text_at(lexemes, index + 2)
-                self.judge.check_word(lexeme.identifier.lower(), constant)
+        if (calls := calls_in_definition(sql)) is None:
+            raise unreadable()
+        for name, constant in calls:
+            self.judge.check_word(name, constant)
 
     def _view_texts(self, name: str) -> list[str]:
         rows = duck.rows(
@@ -92,46 +83,6 @@ class Checker:
         return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
 
 
-def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a word of a definition may begin a query."""
-    word = lexemes[index].upper
-    if word not in QUERY_WORDS:
-        return False
-    before = [one.upper for one in lexemes[max(index - 2, 0) : index]]
-    after = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
-    if word == "WITH":
-        is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] in (
-            ["("],
-            ["="],
-            ["&&"],
-        )
-        return not is_clause and after != ["TIME", "ZONE"]
-    if word == "SELECT":
-        return True
-    return (
-        before not in (["IS", "DISTINCT"], ["NOT", "DISTINCT"])
-        and _function_around(lexemes, index) not in _WITH_FROM
-    )
-
-
-def _function_around(lexemes: list[Lexeme], index: int) -> str:
-    """The word before the innermost parenthesis around a lexeme."""
-    depth = 0
-    for at in range(index - 1, 0, -1):
-        depth += (lexemes[at].text == ")") - (lexemes[at].text == "(")
-        if depth < 0:
-            return lexemes[at - 1].upper
-    return ""
-
-
 def in_database(name: Name) -> Name:
     """A name where a temporary table of the session is never meant."""
     return name if len(name) > 1 else ("main", *name)
-
-
-def text_at(lexemes: list[Lexeme], index: int) -> str | None:
-    """The value of the text that stands at `index`, if one does."""
-    found = lexemes[index] if index < len(lexemes) else None
-    if found is None or found.kind is not Kind.STRING or not found.text.startswith("'"):
-        return None
-    return found.value

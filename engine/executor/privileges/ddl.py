@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
-
 from ...access.native import native_names
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
 from ...errors import Error, NotSupportedError, ProgrammingError
+from ...parser.bodies import enum_query
 from ...parser.classify import StatementKind
-from ...parser.clauses import parse_create_table
-from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ...parser.names import folded, name_at, object_name
+from ...parser.mentions import calls_and_operators, referenced_tables
+from ...parser.names import folded
 from ...parser.on_commit import cut_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
@@ -35,9 +33,8 @@ OBJECT_KINDS = {
 
 
 def create_table(checker: Checker, statement: Statement) -> None:
-    sql, _ = cut_on_commit(statement.text)
-    parts = parse_create_table(sql)
-    sql = parts.without_storage(sql)
+    parts = statement.create_table
+    sql = parts.without_storage(cut_on_commit(statement.text)[0])
     if not parts.temporary:
         checker.judge.require(Right.DEFINE)
         if parts.or_replace:
@@ -59,21 +56,18 @@ def _folded(name: Name) -> Name:
 
 def _check_references(checker: Checker, sql: str, own: Name) -> None:
     """Refuse foreign keys to tables to which the user may have none. own: the table that gets them."""
-    lexemes = significant(sql)
-    for index, lexeme in enumerate(lexemes):
-        found = name_at(lexemes, index + 1) if lexeme.upper == "REFERENCES" else None
-        if found is not None and _folded(found[0]) != _folded(own):
-            checker.judge.check_relation(in_database(found[0]), TableRight.REFERENCES)
+    for name, _ in referenced_tables(sql):
+        if _folded(name) != _folded(own):
+            checker.judge.check_relation(in_database(name), TableRight.REFERENCES)
 
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
     """Refuse a macro in what a table keeps: whoever uses the table later would call what the macro is by then."""
     macros = {one.name.lower() for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
-    for lexeme, behind in pairwise(significant(sql)):
-        is_called = lexeme.kind is Kind.SYMBOL or behind.text == "("
-        if is_called and lexeme.identifier.lower() in macros:
+    for name in calls_and_operators(sql):
+        if name.lower() in macros:
             raise denied(
-                f'must be superuser to use macro "{lexeme.identifier}" in a table definition, because macros '
+                f'must be superuser to use macro "{name}" in a table definition, because macros '
                 "can be replaced",
                 hint="Use the body of the macro instead.",
             )
@@ -83,7 +77,7 @@ def create_definition(checker: Checker, statement: Statement) -> None:
     sql = statement.text
     kind = statement.object_kind
     is_macro = kind in ("MACRO", "FUNCTION")
-    name = object_name(sql, kind)
+    name = statement.name
     if is_macro and (statement.is_temporary or checker.judge.target("MACRO", name) is None):
         raise denied(
             "must be superuser to define temporary macros or macros in other databases",
@@ -100,15 +94,15 @@ def create_definition(checker: Checker, statement: Statement) -> None:
             checker.judge.owner(known, name, is_made=True)
     if is_macro:
         _check_new_macro(checker, sql, name)
-    lexemes = significant(sql)
     if kind == "VIEW":
         if statement.is_temporary:
             checker.judge.check(uses_of_query(checker.connection, query_of_view(sql)))
         else:
             _, schema, _ = checker.judge.target(RELATION, name) or (RELATION, "main", "")
             checker.judge.check_lasting(checker.judge.uses_of_view(schema, sql))
-    elif kind == "TYPE":
-        _type(checker, sql, lexemes)
+    elif kind == "TYPE" and (body := enum_query(sql)):
+        checker.query(sql[body.start : body.end])
+        checker.words(sql[: body.start] + sql[body.end :])
     elif not is_macro:
         checker.words(sql)
 
@@ -140,26 +134,16 @@ def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
             duck.clean_up(checker.connection, "ROLLBACK")
 
 
-def _type(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
-    """CREATE TYPE: the values of an ENUM may be those of a query."""
-    places = (index + 1 for index, lexeme in enumerate(lexemes) if lexeme.identifier.upper() == "ENUM")
-    opening = next((at for at in places if [one.text for one in lexemes[at : at + 1]] == ["("]), None)
-    closing = matching_parenthesis(lexemes, opening) if opening is not None else None
-    if opening is None or closing is None or lexemes[opening + 1].kind is Kind.STRING:
-        checker.words(sql)
-        return
-    if closing > opening + 1:
-        checker.query(sql[lexemes[opening].end : lexemes[closing].start])
-    checker.words(sql[: lexemes[opening].start])
-    checker.words(sql[lexemes[closing].end :])
-
-
 def of_owner(checker: Checker, statement: Statement) -> None:
     """ALTER, DROP, COMMENT, CREATE INDEX: for the owner."""
     sql = statement.text
     kind = statement.target_kind
-    if statement.kind is StatementKind.DROP:
-        _check_one_name(significant(sql))
+    if statement.kind is StatementKind.DROP and statement.has_comma:  # Only the first would be checked.
+        raise ProgrammingError(
+            "DROP supports only one object at a time",
+            sqlstate="42501",
+            hint="Use a separate DROP statement for each object.",
+        )
     if statement.kind is StatementKind.CREATE_INDEX or kind == "INDEX":
         _index(checker, statement)
         return
@@ -188,16 +172,6 @@ def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
     return denied(f"permission denied: only superusers can run {what}")
 
 
-def _check_one_name(lexemes: list[Lexeme]) -> None:
-    """Refuse a DROP of several: only the first would be looked at."""
-    if any(lexeme.text == "," for lexeme in lexemes):
-        raise ProgrammingError(
-            "DROP supports only one object at a time",
-            sqlstate="42501",
-            hint="Use a separate DROP statement for each object.",
-        )
-
-
 def _index(checker: Checker, statement: Statement) -> None:
     name = statement.target
     if not name or statement.kind is StatementKind.ALTER:
@@ -223,7 +197,7 @@ def create_sequence(checker: Checker, statement: Statement) -> None:
     checker.words(statement.text)
     if statement.is_temporary:
         return
-    name = object_name(statement.text, "SEQUENCE")
+    name = statement.name
     checker.judge.require(Right.DEFINE)
     if statement.or_replace:
         checker.judge.owner(RELATION, name, is_made=True)

@@ -16,11 +16,11 @@ from ...access.builtin import READING_FILES, REFUSED_SCALARS, right_to_call
 from ...access.rights import Right
 from ...access.roles import RELATION
 from ...errors import Error
+from ...parser.bodies import macro_bodies
 from ...parser.classify import StatementKind
-from ...parser.clauses import parse_create_table
-from ...parser.dml import parse_change
-from ...parser.lexer import Kind, matching_parenthesis, significant
+from ...parser.lexer import Kind, significant
 from ...parser.locking import without_row_locks
+from ...parser.mentions import first_parentheses
 from ...parser.names import folded
 from ...parser.show import parse_shown_list
 from ...parser.statement import Statement
@@ -63,42 +63,35 @@ def reaches_out(context: Context, statement: Statement) -> bool:
 def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
     """The queries and expressions in a statement, and how to ask what each uses."""
     sql = statement.text
-    lexemes = significant(sql)
     match statement.kind:
         case StatementKind.QUERY | StatementKind.ROW_LOCKS | StatementKind.ADVISORY:
-            is_call = lexemes[0].upper == "CALL"
-            yield uses_of_query, f"FROM {sql[lexemes[0].end :]}" if is_call else without_row_locks(sql)
+            yield uses_of_query, statement.call.query if statement.call else without_row_locks(sql)
         case StatementKind.SHOW_CATALOG:
             shown = parse_shown_list(statement)
             yield uses_of_query, f"FROM {shown.relation} {sql[shown.rest_start :]}"
         case kind if kind in _CHANGES:
             yield uses_of_change, sql
         case StatementKind.MERGE:
-            parts = parse_change(sql)
+            parts = statement.change
             if parts is not None:
                 yield lambda connection, _: uses_of_merge(connection, parts), sql
         case StatementKind.CREATE_TABLE:
-            query = parse_create_table(sql).query
+            query = statement.create_table.query
             if query is not None:
                 yield uses_of_query, query
         case StatementKind.CREATE_DEFINITION if statement.object_kind == "VIEW":
             yield uses_of_query, query_of_view(sql)
         case StatementKind.CREATE_DEFINITION if statement.object_kind in ("MACRO", "FUNCTION"):
-            body = query_of_view(sql)
-            first = significant(body)[0]
-            yield (
-                (uses_of_query, body[first.end :]) if first.upper == "TABLE" else (uses_of_expressions, body)
-            )
+            for body in macro_bodies(sql):
+                yield uses_of_query if body.is_query else uses_of_expressions, sql[body.start : body.end]
         case StatementKind.SETTING:
             parsed = statement.configuration
             if parsed.assigns and "(" in parsed.value_sql:
                 yield uses_of_expressions, parsed.value_sql
         case _:
             # EXECUTE, CREATE TYPE: only in parentheses there is more than a name.
-            opening = next((index for index, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
-            closing = None if opening is None else matching_parenthesis(lexemes, opening)
-            if opening is not None and closing is not None:
-                yield uses_of_expressions, sql[lexemes[opening].start : lexemes[closing].end]
+            if enclosed := first_parentheses(sql):
+                yield uses_of_expressions, enclosed
 
 
 def _names_files(sql: str) -> bool:

@@ -33,7 +33,7 @@ _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.ADVISORY: queries_and_dml.advisory,
     StatementKind.ROW_LOCKS: queries_and_dml.row_locks,
     StatementKind.EXPLAIN: queries_and_dml.explain,
-    StatementKind.EXPLAIN_ROUTE: queries_and_dml.explain_route,
+    StatementKind.EXPLAIN_ROUTE: queries_and_dml.explain,
     StatementKind.SHOW_CATALOG: queries_and_dml.show_catalog,
     StatementKind.INSERT: queries_and_dml.change,
     StatementKind.UPDATE: queries_and_dml.change,

@@ -173,12 +173,10 @@ def auditing(context: Context, statement: Statement) -> Iterator[None]:
 
 def _is_recorded(context: Context, statement: Statement) -> bool:
     """Whether a statement of a remote user is worth a line: what it uses is more than its session and the rows."""
-    sql = statement.text
     if statement.kind in _RECORDED:
         return True
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
-        body = sql[statement.explain.body_start :] if statement.kind is StatementKind.EXPLAIN else ""
-        return bool(body) and _is_recorded(context, Statement(body))
+        return statement.kind is StatementKind.EXPLAIN and _is_recorded(context, statement.explained)
     if statement.kind not in _MAY_REACH_OUT:
         return False
     if statement.kind is StatementKind.SETTING and _reaches_other_sessions(statement.configuration):

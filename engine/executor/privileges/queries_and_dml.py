@@ -4,42 +4,27 @@ from __future__ import annotations
 
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
-from ...parser.advisory import parse_advisory
-from ...parser.dml import parse_change
-from ...parser.insert import without_conflict_target
-from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...parser.insert import with_one_row, without_conflict_target
+from ...parser.lexer import matching_parenthesis
 from ...parser.locking import LockTable, without_row_locks
-from ...parser.names import name_at
 from ...parser.show import parse_shown_list
 from ...parser.statement import Statement
-from ...parser.table_lists import restarts_identity, truncations
+from ...parser.table_lists import truncations
 from ...storage import duck
 from .checker import Checker, in_database
 from .uses import unreadable, uses_of_change, uses_of_merge, uses_of_query
 
-_LITERALS = frozenset({"NULL", "TRUE", "FALSE", "DEFAULT"})
-
 
 def query(checker: Checker, statement: Statement) -> None:
-    sql = statement.text
-    lexemes = significant(sql)
-    first = lexemes[0].upper
-    if first == "CALL":
-        checker.query(f"SELECT * FROM\n{sql[lexemes[0].end :].rstrip().rstrip(';')}\n")
-    else:
-        checker.query(sql)
+    checker.query(statement.call.query if statement.call else statement.text)
 
 
 def advisory(checker: Checker, statement: Statement) -> None:
-    sql = statement.text
-    call = parse_advisory(sql)
+    call = statement.advisory
     if call is None:
         query(checker, statement)
-        return
-    lexemes = significant(sql)
-    opening = next(index for index, lexeme in enumerate(lexemes) if lexeme.text == "(")
-    closing = matching_parenthesis(lexemes, opening)
-    checker.expressions(lexemes[opening + 1 : closing], sql)
+    else:
+        checker.expressions(", ".join(one.text for one in call.arguments))
 
 
 def row_locks(checker: Checker, statement: Statement) -> None:
@@ -51,11 +36,7 @@ def row_locks(checker: Checker, statement: Statement) -> None:
 
 
 def explain(checker: Checker, statement: Statement) -> None:
-    checker.inner(statement.text[statement.explain.body_start :])
-
-
-def explain_route(checker: Checker, statement: Statement) -> None:
-    checker.inner(statement.text[statement.body_start :])
+    checker.inner(statement.explained.text)
 
 
 def show_catalog(checker: Checker, statement: Statement) -> None:
@@ -68,39 +49,19 @@ def show_catalog(checker: Checker, statement: Statement) -> None:
 def change(checker: Checker, statement: Statement) -> None:
     # A subquery that locks rows is checked for that when it runs, as a statement of its own.
     sql = without_row_locks(without_conflict_target(statement.text))
-    checker.judge.check(uses_of_change(checker.connection, _short(sql)))
-
-
-def _short(sql: str) -> str:
-    """An INSERT of constants alone with one row of them: the parser need not read a thousand."""
-    lexemes = significant(sql)
-    if not lexemes or lexemes[0].upper != "INSERT":
-        return sql
-    at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper == "VALUES"), None)
-    before = [lexeme.text for lexeme in lexemes[:at]]
-    rows = lexemes[at + 1 :] if at is not None else []
-    if at is None or not rows or before.count("(") != before.count(")") or not all(map(_is_constant, rows)):
-        return sql
-    return f"{sql[: lexemes[at].end]} (NULL)"
-
-
-def _is_constant(lexeme: Lexeme) -> bool:
-    """Whether a lexeme in the rows of an INSERT is a constant, or stands between them."""
-    is_text = lexeme.kind is Kind.STRING and lexeme.text.startswith("'")
-    is_between = lexeme.text in ("(", ")", ",", "-", ";")
-    return is_text or is_between or lexeme.kind in (Kind.NUMBER, Kind.PARAMETER) or lexeme.upper in _LITERALS
+    checker.judge.check(uses_of_change(checker.connection, with_one_row(sql)))
 
 
 def truncate(checker: Checker, statement: Statement) -> None:
     for text in truncations(statement.text):
         for name in uses_of_change(checker.connection, text).deletes:
             checker.judge.check_relation(name, TableRight.TRUNCATE)
-            if restarts_identity(statement.text):
+            if statement.restarts_identity:
                 checker.judge.owner(RELATION, name)
 
 
 def merge(checker: Checker, statement: Statement) -> None:
-    parts = parse_change(statement.text)
+    parts = statement.change
     if parts is None:
         duck.parse(checker.connection, statement.text)  # A syntax error is reported as one.
         raise unreadable()
@@ -118,19 +79,14 @@ def copy_from(checker: Checker, statement: Statement) -> None:
 def copy_to(checker: Checker, statement: Statement) -> None:
     sql = statement.text
     checker.judge.require(Right.WRITE_FILES)
-    lexemes = significant(sql)
-    if len(lexemes) > 1 and lexemes[1].text == "(":
-        closing = matching_parenthesis(lexemes, 1)
-        if closing is None:
-            raise unreadable()
-        checker.inner(sql[lexemes[1].end : lexemes[closing].start])
-        checker.words(sql[lexemes[closing].end :])
-        return
-    found = name_at(lexemes, 1)
-    if found is None:
+    if (parts := statement.copy_to) is None:
+        duck.parse(checker.connection, sql)  # A syntax error is reported as one.
         raise unreadable()
-    checker.judge.check_relation(found[0], TableRight.SELECT)
-    checker.words(sql)
+    if parts.table:
+        checker.judge.check_relation(parts.table, TableRight.SELECT)
+    else:
+        checker.inner(parts.query)
+    checker.words(sql if parts.table else parts.rest)
 
 
 def prepared(checker: Checker, statement: Statement) -> None:

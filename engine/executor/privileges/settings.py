@@ -6,8 +6,7 @@ from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
 from ...access.rights import Right
 from ...access.roles import RELATION
 from ...parser.configuration import Configuration
-from ...parser.lexer import significant
-from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
+from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
 from .checker import Checker
@@ -23,7 +22,7 @@ def setting(checker: Checker, statement: Statement) -> None:
         _pragma(checker, parsed)
     elif parsed.verb != "USE":
         if parsed.constant is None:
-            checker.expressions(parsed.value, parsed.text)
+            checker.expressions(parsed.value_sql)
         _check_setting(checker, parsed)
 
 
@@ -67,7 +66,7 @@ def _resharding(checker: Checker, request: Request) -> None:
     """Owners may change the layout of their tables, and steer its task. Who takes others along must OPERATE."""
     catalog = checker.context.gateway.catalog
     for expression in request.expressions:
-        checker.expressions(significant(expression), expression)
+        checker.expressions(expression)
     if request.verb is Verb.STEP or checker.principal.may(Right.OPERATE):
         return  # Who serves a step looks at that.
     task = catalog.resharding.task(request.numbers[0]) if request.verb in OF_TASKS else None
@@ -81,7 +80,7 @@ def admin(checker: Checker, statement: Statement) -> None:
     from ...admin import registry
 
     if statement.object_kind == "TASK":
-        _resharding(checker, parse_resharding(statement.text))
+        _resharding(checker, statement.resharding)
         return
     command = registry.command_of(statement.text)
     if command is not None and command.is_for_superusers:

@@ -17,7 +17,7 @@ from ...errors import NotSupportedError, ProgrammingError
 from ...parser.classify import StatementKind
 from ...parser.dml import parse_change
 from ...parser.statement import Statement
-from ...parser.triggers import TriggerParts, parse_trigger, trigger_and_table
+from ...parser.triggers import TriggerParts
 from ...storage import duck
 from .checker import Checker
 from .object_checks import Judge
@@ -35,7 +35,7 @@ _TEMPORARY = """
 
 def define_trigger(checker: Checker, statement: Statement) -> None:
     """CREATE TRIGGER and DROP TRIGGER: for the owner of the table, who may do what the body does."""
-    found = trigger_and_table(statement.text)
+    found = statement.trigger_head
     if found is None:
         raise unreadable()
     name, table = found
@@ -43,7 +43,7 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
     judge.owner(RELATION, table, must_exist=True)
     if statement.kind is StatementKind.DROP:
         return
-    parts = parse_trigger(statement.text)
+    parts = statement.trigger
     if parts is None:
         raise unreadable()
     target = None if judge.is_temporary(table) else judge.target(RELATION, table)

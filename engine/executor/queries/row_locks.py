@@ -20,7 +20,7 @@ from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.isolation import Isolation
-from ...parser.locking import RowLock, Wait, parse_row_locks
+from ...parser.locking import RowLock, Wait
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...transactions.transaction import Transaction
@@ -38,7 +38,7 @@ _Place = tuple[LockTarget, int, tuple[Any, ...] | None]
 
 def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """A query that may end with FOR UPDATE or FOR SHARE. Raises errors.Error."""
-    locking = parse_row_locks(statement.text)
+    locking = statement.row_locks
     if locking is None:
         return queries.run_query(context, statement, parameters)
     context.wants_arrow = None  # The rows are read here, for their locks.

@@ -14,10 +14,7 @@ from ...gateway.fixed_names import Mentioning, mentioning
 from ...gateway.mentions import Mention
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
-from ...parser.lexer import significant
 from ...parser.statement import Statement
-from ...parser.table_lists import one_by_one
-from ...parser.target import name_of_target, start_of_target
 from ...types import quote_identifier
 from ..context import Context
 from ..dml.subtransactions import as_one
@@ -48,14 +45,12 @@ def are_kept(context: Context) -> bool:
 
 def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
     """Run a statement unless it takes away what others depend on; with CASCADE they go too. Raises errors.Error."""
-    lexemes = significant(statement.text)
-    words = [lexeme.upper for lexeme in lexemes]
     is_drop = statement.kind is StatementKind.DROP or statement.or_replace
-    is_alter = statement.kind is StatementKind.ALTER and not {"ADD", "DEFAULT"} & set(words)
-    sort = next((_SORTS[word] for word in words[1 : start_of_target(lexemes)] if word in _SORTS), None)
+    is_alter = statement.kind is StatementKind.ALTER and not {"ADD", "DEFAULT"} & statement.keywords
+    sort = _SORTS.get(statement.target_kind.partition(" ")[0])
     if not (is_drop or is_alter) or sort is None or statement.is_temporary:
         return run()
-    names = [name for one in one_by_one(statement.text) if (name := name_of_target(one)) is not None]
+    names = statement.listed_names or ([statement.target] if statement.target else [])
     names = [name for name in names if len(name) > 1 or name[0].lower() not in context.temporaries]
     dependents = _dependents(context, {_key(context, sort, name, "main") for name in names})
     if not dependents:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from ...errors import NotSupportedError
 from ...gateway.results.result import Result
 from ...parser.dialect import Dialect
-from ...parser.names import folded, object_name
+from ...parser.names import folded
 from ...parser.on_commit import DELETE_ROWS, DROP, cut_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
@@ -31,7 +31,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
             "ON COMMIT DELETE ROWS is only supported in the PostgreSQL dialect",
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
         )
-    name = folded(object_name(sql, "TABLE")[-1])
+    name = folded(statement.name[-1])
     is_there = statement.if_exists and name in context.temporaries
     result = run(statement.in_words(sql))
     if not is_there:

@@ -9,8 +9,7 @@ from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...parser.configuration import Configuration
-from ...parser.lexer import Lexeme
-from ...parser.names import name_at, object_name
+from ...parser.names import name_at
 from ...parser.search_path import MAIN, Place, SearchPath, names_in_path
 from ...parser.statement import Statement
 from ...storage import duck
@@ -65,16 +64,21 @@ def leave_dropped(context: Context, statement: Statement) -> None:
     path = context.search_path
     if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
         return
-    *database, schema = (part.lower() for part in object_name(statement.text, "SCHEMA"))
+    *database, schema = (part.lower() for part in statement.name)
     if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
         take_path(context, SearchPath((Place(path.current.database, MAIN),)))
 
 
-def check_is_not_current(context: Context, lexemes: list[Lexeme]) -> None:
+def check_is_not_current(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError for a DETACH of the session's current database."""
     path = context.search_path
-    name = lexemes[-1].string or lexemes[-1].identifier
-    if path is not None and lexemes[0].upper == "DETACH" and name.lower() == path.current.database.lower():
+    name = "".join(statement.operands[-1:])
+    if (
+        path is not None
+        and statement.verb == "DETACH"
+        and name
+        and name.lower() == path.current.database.lower()
+    ):
         raise ProgrammingError(
             f'Cannot detach database "{name}" because it is the default database.',
             sqlstate="42000",

@@ -17,11 +17,10 @@ from ...errors import Error, Notice
 from ...gateway.connections.session_connections import PROFILING
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
-from ...parser.brackets import arguments
 from ...parser.classify import StatementKind
 from ...parser.configuration import Configuration, parse_configuration
-from ...parser.lexer import Lexeme
 from ...parser.statement import Statement
+from ...parser.utility import Call
 from ...storage import duck
 from ...types import Column, quote_string
 from ..context import Context
@@ -78,27 +77,16 @@ def switch(context: Context, parsed: Configuration) -> None:
     emulated_settings.keep(context, OUTPUT, emulated_settings.Value(output) if output else None)
 
 
-def call(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
+def call(context: Context, sql: str, parsed: Call) -> Result:
     """Run `CALL enable_profiling(…)` or `CALL disable_profiling()`. Raises errors.Error."""
     duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB judges the arguments.
-    given = _arguments(sql, lexemes)
+    given = {name or "metrics": value for name, value in parsed.arguments.items()}
     if "format" not in given:
-        switch(context, parse_configuration(f"PRAGMA {lexemes[1].identifier}"))
+        switch(context, parse_configuration(f"PRAGMA {parsed.function}"))
     for argument, name in _ARGUMENTS.items():
         if argument in given:
             context.run(f"SET {name} = {given[argument]}")
     return Result((Column("Success", "BOOLEAN"),), "CALL", rowcount=0)
-
-
-def _arguments(sql: str, lexemes: list[Lexeme]) -> dict[str, str]:
-    """The expressions of a call by their names; one without a name is the list of metrics."""
-    found: dict[str, str] = {}
-    for first, end in arguments(lexemes, 2):
-        if first < end:
-            is_named = end - first > 2 and lexemes[first + 1].text in (":=", "=", "=>")
-            name = lexemes[first].identifier.lower() if is_named else "metrics"
-            found[name] = sql[lexemes[first + 2 * is_named].start : lexemes[end - 1].end]
-    return found
 
 
 def watch(context: Context, sql: str, result: Result) -> None:

@@ -17,7 +17,7 @@ from uuid import UUID
 from ...catalog.model import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import dataclass
-from ...parser.lexer import significant
+from ...parser.mentions import identifiers
 from ...sharding import CANNOT_TELL
 from ...sharding.keys import coerce
 from ...storage import duck
@@ -334,7 +334,7 @@ def shard_key_of(table: Table) -> Key:
 
 def columns_in(table: Table, key: UniqueKey) -> set[str]:
     """The folded names of the columns that a unique key may name."""
-    words = {one.identifier.lower() for text in (*key.parts, key.condition) for one in significant(text)}
+    words = {name for text in (*key.parts, key.condition) for name in identifiers(text)}
     return words & {column.name.lower() for column in table.columns}
 
 

@@ -22,10 +22,8 @@ from ....gateway.connections.reach import reached
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.participants.markers import TABLE_FENCE
 from ....parser.classify import StatementKind
-from ....parser.constraints import index_clause, unique_keys_in
-from ....parser.lexer import significant
+from ....parser.constraints import unique_keys_in
 from ....parser.statement import Statement
-from ....parser.triggers import trigger_and_table
 from ..names.named_tables import find, named
 from .transactional_ddl import take_part, wait_in_groups
 
@@ -42,9 +40,9 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
     catalog, kind, text = context.gateway.catalog, statement.kind, statement.text
     if statement.object_kind == "TRIGGER":
         # An outdated trigger only sends a write to the primary, which knows better.
-        parts = None if kind is StatementKind.DROP else trigger_and_table(text)
+        parts = None if kind is StatementKind.DROP else statement.trigger_head
         return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
-    words = {lexeme.upper for lexeme in significant(text)}
+    words = statement.keywords
     if kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and "REFERENCES" in words:
         mentioned = reached(text, catalog, (one.table for one in catalog.grouped.values()))
         return [] if statement.is_temporary else [catalog.grouped[table.key] for table in mentioned]
@@ -65,9 +63,8 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
     if statement.kind is not StatementKind.CREATE_INDEX:
         item = statement.alteration.item
         return bool(item) and any(is_global(table, clause) for clause in unique_keys_in(item))
-    lexemes = significant(statement.text)
-    clause = index_clause(statement.text, lexemes)
-    return clause is not None and lexemes[1].upper == "UNIQUE" and is_global_index(table, clause)
+    clause = statement.index
+    return clause is not None and statement.is_unique and is_global_index(table, clause)
 
 
 @contextmanager

@@ -12,9 +12,7 @@ from ....commands.ddl.sequences import dependents_of
 from ....commands.ddl.user_types import written_out
 from ....executor.layout_changes import MovedError
 from ....executor.remote.group_sessions import sessions_of
-from ....parser.bodies import definition_kind
 from ....parser.classify import StatementKind
-from ....parser.target import name_of_target
 from ..names.named_tables import named
 from . import schema_changes
 from .catalog_sync import refresh
@@ -54,7 +52,7 @@ def affected_tables(context: Context, statement: Statement) -> list[GroupedTable
 def _is_about_macro(statement: Statement) -> bool:
     """Whether it creates or drops a scalar macro."""
     if statement.kind is StatementKind.CREATE_DEFINITION:
-        return definition_kind(statement.text, statement.object_kind) == "MACRO"
+        return statement.definition_kind == "MACRO"
     return statement.kind is StatementKind.DROP and statement.object_kind in ("MACRO", "FUNCTION")
 
 
@@ -109,7 +107,7 @@ class DistributedDdl:
     @contextmanager
     def _changing_macro(self, tables: Sequence[GroupedTable]) -> Iterator[None]:
         gateway, sql = self._gateway, self._statement.text
-        schema, name = gateway.schema_and_name(name_of_target(sql) or ("",))
+        schema, name = gateway.schema_and_name(self._statement.target or ("",))
         if self._statement.kind is not StatementKind.DROP:
             check_macro(name, sql)
             share_macros(self._context, self._groups, sql)

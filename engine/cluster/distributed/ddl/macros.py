@@ -17,8 +17,8 @@ from ....commands.ddl.user_types import written_out
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....executor.remote.group_sessions import GroupSessions, groups_of, sessions_of
 from ....gateway.shards.stub_tables import index_names
-from ....parser.lexer import significant
-from ....parser.references import Sort, references
+from ....parser.mentions import references_in
+from ....parser.references import Sort
 from ....parser.target import find_target, name_of_target
 from ....types import quote_identifier
 from .catalog_sync import made_by, refresh
@@ -70,7 +70,7 @@ def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
 
 def check_macro(name: str, sql: str) -> None:
     """Raise NotSupportedError for a macro that groups cannot have."""
-    if any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references(significant(sql)).names):
+    if any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references_in(sql).names):
         raise NotSupportedError(
             f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
             hint="Call nextval directly in the column's DEFAULT.",
@@ -142,5 +142,5 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
 
 def _calls(*texts: str) -> set[str]:
     """The folded names of the functions that these statements call."""
-    used = (one for text in texts for one in references(significant(text)).names)
+    used = (one for text in texts for one in references_in(text).names)
     return {one.name[-1].lower() for one in used if one.sort is Sort.FUNCTION}

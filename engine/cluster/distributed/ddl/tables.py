@@ -41,7 +41,6 @@ from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
 from ....parser.clauses import CreateTable, ShardClause, parse_create_table
 from ....parser.declared_types import as_duckdb
-from ....parser.fingerprint import number_parameters
 from ....parser.sequences import in_groups
 from ....parser.sort_keys import sort_clause
 from ....parser.statement import Statement
@@ -66,7 +65,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
     """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
     sql, gateway = statement.text, context.gateway
     with numbered_from(sql):
-        text, declared = as_duckdb(number_parameters(sql))
+        text, declared = as_duckdb(statement.numbered.text)
         made = parse_create_table(text)
         if gateway.is_elsewhere(made.name):
             groups: tuple[str, ...] = ()

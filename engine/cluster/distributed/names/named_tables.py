@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import lru_cache
 
 from ....catalog.model import GroupedTable
 from ....commands.ddl.distributed_tables import with_index
@@ -14,16 +13,13 @@ from ....gateway.listing import listing_sql
 from ....gateway.shards.binding import ROWS_PREFIX
 from ....parser.bodies import expanded_call, qualified, view_query
 from ....parser.classify import ROW_WRITES, StatementKind
-from ....parser.clauses import parse_create_table
-from ....parser.copy_to import parse_copy_to
-from ....parser.fingerprint import number_parameters
 from ....parser.lexer import significant
 from ....parser.locking import LockTable, without_row_locks
-from ....parser.names import folded, object_name
-from ....parser.references import References, Sort, references
+from ....parser.mentions import references_in
+from ....parser.names import folded
+from ....parser.references import Sort
 from ....parser.sequences import draws
 from ....parser.statement import Statement
-from ....parser.table_lists import dropped_names, truncated_names
 
 _HAS_TARGET = ROW_WRITES | {
     StatementKind.COPY_FROM,
@@ -38,18 +34,17 @@ EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 def named(context: Context, statement: Statement) -> list[GroupedTable]:
     """The distributed tables that a statement reads, changes or defines, the one that it is about first."""
     if statement.kind in EXPLAINS:
-        return named(context, explained(statement))
+        return named(context, statement.explained)
     grouped = context.gateway.catalog.grouped
     if statement.kind is StatementKind.DROP and statement.object_kind == "SCHEMA":
-        schema = object_name(statement.text, "SCHEMA")[-1].lower()
+        schema = statement.name[-1].lower()
         return [one for key, one in grouped.items() if key[0] == schema]
     if statement.targets_index:
-        table = with_index(context.gateway, object_name(statement.text, "INDEX"))
+        table = with_index(context.gateway, statement.name)
         return [] if table is None else [table]
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
-            is_drop = statement.kind is StatementKind.DROP
-            names = (dropped_names if is_drop else truncated_names)(statement.text) or ()
+            names = statement.listed_names or ()
             return [one for name in names if (one := find(context, name)) is not None]
         case StatementKind.LOCK:
             asked = statement.lock
@@ -69,13 +64,6 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     return list({one.table.key: one for one in found}.values())
 
 
-def explained(statement: Statement) -> Statement:
-    """The statement that an EXPLAIN is about."""
-    is_route = statement.kind is StatementKind.EXPLAIN_ROUTE
-    start = statement.body_start if is_route else statement.explain.body_start
-    return Statement(statement.text[start:])
-
-
 def target_of(context: Context, statement: Statement) -> GroupedTable | None:
     """The table over groups that a statement changes or defines, if it is about one."""
     name = statement.target
@@ -93,7 +81,7 @@ def read_by_query(context: Context, query: str) -> list[GroupedTable]:
 
 def scans_in(context: Context, text: str) -> list[tuple[GroupedTable, bool]]:
     """The table of each scan in a text, and whether it reads `numbered_view`. A computed name may mean any table."""
-    used = _references(text)
+    used = references_in(text)
     names = [one.name for one in used.names if one.sort is Sort.RELATION]
     scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]
     return scans + [(one, False) for one in context.gateway.catalog.grouped.values() if used.computes_names]
@@ -107,7 +95,7 @@ def texts_reached(context: Context, query: str, *, expands: bool = False) -> Ite
     texts = [query]
     for text in texts:  # It grows.
         yield text
-        used = _references(text)
+        used = references_in(text)
         more = [lexeme.string or "" for lexeme in used.queries]
         for one in used.names:
             if one.sort is Sort.RELATION and find(context, one.name) is None:
@@ -116,12 +104,6 @@ def texts_reached(context: Context, query: str, *, expands: bool = False) -> Ite
                 found = _macros(context, one.name[-1].lower())
                 more += [expanded_call(sql, text, one) or sql for sql in found] if expands else found
         texts += [text for text in dict.fromkeys(more) if text not in texts]
-
-
-@lru_cache(maxsize=4)
-def _references(text: str) -> References:
-    """Remembered, since a statement is looked at once to choose its node and again to run it."""
-    return references(significant(text))
 
 
 def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
@@ -155,7 +137,7 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
 
 def calls_sequence(sql: str) -> bool:
     """Whether a text calls `nextval` or its like. Groups have no sequences."""
-    return draws(sql) and any(one.sort is Sort.SEQUENCE for one in _references(sql).names)
+    return draws(sql) and any(one.sort is Sort.SEQUENCE for one in references_in(sql).names)
 
 
 def called_macro(context: Context, sql: str) -> str | None:
@@ -163,7 +145,7 @@ def called_macro(context: Context, sql: str) -> str | None:
     if not context.has_own_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
-    calls = (one.name[-1].lower() for one in _references(sql).names if one.sort is Sort.FUNCTION)
+    calls = (one.name[-1].lower() for one in references_in(sql).names if one.sort is Sort.FUNCTION)
     return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 
@@ -175,10 +157,10 @@ def _query_in(context: Context, statement: Statement) -> str:
         case StatementKind.ROW_LOCKS:
             return without_row_locks(statement.text)
         case StatementKind.COPY_TO:
-            parts = parse_copy_to(statement.text)
+            parts = statement.copy_to
             return "" if parts is None else parts.query
         case StatementKind.CREATE_TABLE:
-            made = parse_create_table(number_parameters(statement.text))
+            made = statement.numbered.create_table
             return (made.query or "") if made.with_data else ""
         case StatementKind.SETTING:
             return (

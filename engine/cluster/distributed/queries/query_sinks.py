@@ -22,8 +22,6 @@ from ....gateway.results.result import Result
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.aggregate_states import has_states
 from ....parser.classify import StatementKind
-from ....parser.copy_to import parse_copy_to
-from ....parser.fingerprint import number_parameters
 from ....parser.names import folded
 from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
@@ -48,7 +46,7 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
 
 
 def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
-    parts = parse_copy_to(number_parameters(statement.text))
+    parts = statement.numbered.copy_to
     if parts is None:
         return None
     rest = f"COPY ({ALL_ROWS}) {parts.rest}"

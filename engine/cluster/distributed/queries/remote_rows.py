@@ -35,13 +35,13 @@ from ....gateway.shards.names import user_table
 from ....gateway.shards.stub_tables import empty_table
 from ....parser.classify import StatementKind
 from ....parser.dml import Match, parse_change
-from ....parser.fingerprint import number_parameters
 from ....parser.insert import parse_insert
 from ....parser.lexer import significant
+from ....parser.mentions import references_in
 from ....parser.names import name_at
 from ....parser.parameters import check_parameters, parameters_in
 from ....parser.reader import Reader
-from ....parser.references import BEGINS_QUERY, Sort, references
+from ....parser.references import BEGINS_QUERY, Sort
 from ....parser.statement import Statement
 from ....planner.analysis import analyse
 from ....planner.gather import mentioned_names, needed_columns
@@ -84,7 +84,7 @@ def needs_rows(context: Context, statement: Statement, target: Table | None) -> 
         return False
     if target is None or not target.is_distributed:
         return is_remote(context, statement.text)
-    parts = parse_insert(statement.text) if statement.kind is StatementKind.INSERT else None
+    parts = statement.insert if statement.kind is StatementKind.INSERT else None
     if parts is None or (
         parts.is_values and not _subqueries(parts.body) and not called_macro(context, parts.body)
     ):
@@ -151,7 +151,7 @@ def localized(
     context: Context, statement: Statement, parameters: Parameters, target: Table | None
 ) -> Iterator[str]:
     """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
-    text = number_parameters(statement.text)
+    text = statement.numbered.text
     check_parameters(text, parameters)
     with _error_position(context, statement, parameters), ExitStack() as stack, at_position(None):
         rewrite = _Rewrite(context, stack, parameters, target)
@@ -262,7 +262,7 @@ class _Rewrite:
             ref.start: f"SELECT {needed_columns(ref.table, names)} FROM {user_table(ref.table)} WHERE {condition}"
             for ref, condition in rows.items()
         }
-        for one in reversed(references(significant(text)).names):
+        for one in reversed(references_in(text).names):
             query = f"SELECT * FROM {text[one.start : one.end]}"
             if one.sort is Sort.RELATION and one.start in nodes and is_remote(context, query):
                 query = needed.get(one.start, query)
@@ -334,7 +334,7 @@ def _subqueries(text: str) -> list[tuple[int, int]]:
 
 def _relation_starts(text: str) -> set[int]:
     """Where a text names tables and views, other than its own CTEs."""
-    return {one.start for one in references(significant(text)).names if one.sort is Sort.RELATION}
+    return {one.start for one in references_in(text).names if one.sort is Sort.RELATION}
 
 
 def _new_name() -> str:

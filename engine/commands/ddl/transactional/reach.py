@@ -13,7 +13,6 @@ from ....gateway.gateway import Gateway
 from ....gateway.shards.definitions import owners_of_index
 from ....parser.alter import CONSTRAINT_ACTIONS, OPTION_ACTIONS, SORT_ACTIONS, Action, Alteration
 from ....parser.classify import StatementKind
-from ....parser.lexer import significant
 from ....parser.statement import Statement
 from ..renewed_indexes import tables_naming
 
@@ -55,7 +54,7 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
 
 def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], bool]:
     """What tells by its name whether a table may have other keys, columns or shards behind a statement."""
-    words = {lexeme.upper for lexeme in significant(statement.text)}
+    words = statement.keywords
     if statement.cascades and statement.object_kind != "TABLE":
         return lambda _: True
     keeps_keys = statement.kind is StatementKind.ALTER and _loses_nothing(statement.alteration)

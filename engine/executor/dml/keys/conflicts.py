@@ -31,7 +31,6 @@ from ....parser.insert import InsertParts, parse_conflict, parse_insert
 from ....parser.lexer import significant
 from ....storage import duck
 from ....types import quote_identifier
-from ..job import without_returning
 from ..staged_change import staging_table
 
 _NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*[(:]")
@@ -148,7 +147,7 @@ def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> i
 
 
 def _returning(parts: InsertParts) -> str:
-    return parts.tail[len(without_returning(parts.tail)) :]
+    return parts.tail[len(parts.on_conflict) :].lstrip()
 
 
 def _key_called(gateway: Gateway, table: Table, name: str) -> Key:

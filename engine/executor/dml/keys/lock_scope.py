@@ -17,8 +17,7 @@ from ....gateway.constraints.enforced_keys import KeptKeys, Unique, Value, shard
 from ....gateway.constraints.finder import Finder, all_shards
 from ....gateway.participants.interface import Scan
 from ....parser.classify import StatementKind
-from ....parser.fingerprint import number_parameters
-from ....parser.insert import InsertParts, parse_insert
+from ....parser.insert import InsertParts
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.unique_keys import named_values
@@ -48,11 +47,10 @@ def narrowed(
         return targets
     (target,) = targets
     finder = Finder(context.gateway, context.connections)
-    sql = number_parameters(statement.text)
     if statement.kind is StatementKind.INSERT:
-        return (_of_insert(finder, target, sql, parameters),)
+        return (_of_insert(finder, target, statement.numbered, parameters),)
     if statement.kind in (StatementKind.UPDATE, StatementKind.DELETE) and target.keys is None:
-        return (_of_change(finder, target, sql, parameters),)
+        return (_of_change(finder, target, statement.numbered, parameters),)
     return targets
 
 
@@ -71,14 +69,16 @@ def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkC
         participant.lock(target)
 
 
-def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
-    gateway, table, parts = finder.gateway, target.table, parse_insert(sql)
+def _of_insert(
+    finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
+) -> WriteTarget:
+    gateway, table, parts = finder.gateway, target.table, statement.insert
     acting = [
         one for one in target.breaks.parents if one.by_value and (one.acts_on_delete or one.acts_on_update)
     ]
     if parts is None or not (acting or parts.resolves):
         return target
-    rows = ListedRows(gateway, table, parts, sql)
+    rows = ListedRows(gateway, table, parts, statement.text)
     named = _in_conflict(finder, target, parts, rows, parameters)
     if named is not None:
         return named
@@ -116,8 +116,10 @@ def _in_conflict(
     return _with_rows(finder, target, named, own)
 
 
-def _of_change(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
-    planned = planned_change(finder.gateway, sql, parameters) if target.table.global_keys else None
+def _of_change(
+    finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
+) -> WriteTarget:
+    planned = planned_change(finder.gateway, statement, parameters) if target.table.global_keys else None
     if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
         return target
     key, comparisons = planned.by_unique

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from ....gateway.constraints.enforced_keys import RowChange
 from ....parser.classify import StatementKind
-from ....parser.dml import Action, parse_change
-from ....parser.fingerprint import number_parameters
-from ....parser.insert import parse_conflict, parse_insert
+from ....parser.dml import Action, ChangeParts
+from ....parser.insert import InsertParts, parse_conflict
+from ....parser.statement import Statement
 
 
-def change_of(kind: StatementKind, sql: str) -> RowChange:
+def change_of(statement: Statement) -> RowChange:
     """That of an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM."""
-    match kind:
+    match statement.kind:
         case StatementKind.COPY_FROM:
             return RowChange(inserts=True)
         case StatementKind.TRUNCATE:
@@ -22,13 +22,12 @@ def change_of(kind: StatementKind, sql: str) -> RowChange:
         case StatementKind.DELETE:
             return RowChange(deletes=True)
         case StatementKind.INSERT:
-            return _of_insert(number_parameters(sql))
+            return _of_insert(statement.numbered.insert)
         case _:
-            return _of_change(number_parameters(sql))
+            return _of_change(statement.numbered.change)
 
 
-def _of_insert(sql: str) -> RowChange:
-    parts = parse_insert(sql)
+def _of_insert(parts: InsertParts | None) -> RowChange:
     if parts is None:
         return RowChange(inserts=True, sets=None)
     if not parts.resolves or parts.ignores:
@@ -41,8 +40,7 @@ def _of_insert(sql: str) -> RowChange:
     )
 
 
-def _of_change(sql: str) -> RowChange:
-    change = parse_change(sql)
+def _of_change(change: ChangeParts | None) -> RowChange:
     if change is None:
         return RowChange(inserts=True, deletes=True, sets=None)
     actions = {clause.action for clause in change.clauses}

@@ -79,7 +79,7 @@ class PointPlans:
         statement = Statement(with_literals(shape, literals))
         if has_triggers(self._gateway, statement):
             return "it fires a trigger"
-        change = change_of(statement.kind, statement.text)
+        change = change_of(statement)
         plan.checks_keys = bool(self._gateway.shared(KeptKeys).of(plan.table.table).broken_by(change))
         if plan.checks_keys and (plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:]):
             return "it can violate a foreign key, or a unique key that spans shards"

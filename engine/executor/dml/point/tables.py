@@ -18,9 +18,9 @@ from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_
 from ....gateway.shards.names import user_table
 from ....lazy import dataclass
 from ....parser.constraints import indexed_columns
-from ....parser.lexer import significant
+from ....parser.mentions import references_in
 from ....parser.names import folded
-from ....parser.references import Sort, references
+from ....parser.references import Sort
 from ....planner.parsing import parse
 from ....sharding import CANNOT_TELL
 from ....sharding.key_types import KeyType
@@ -151,7 +151,7 @@ def parsed(sql: str) -> exp.Expr:
     """A statement or an expression. Raises UnsupportedError."""
     if (root := parse(sql)) is None:
         raise UnsupportedError("only DuckDB can parse it")
-    for one in references(significant(sql)).names:  # sqlglot reads some other functions as these.
+    for one in references_in(sql).names:  # sqlglot reads some other functions as these.
         if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     return root

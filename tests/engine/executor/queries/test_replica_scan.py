@@ -12,6 +12,7 @@ import pytest
 from duckraft.engine.errors import DataError, OperationalError, QueryCanceledError
 from duckraft.engine.planner import spreading
 from duckraft.engine.session import Session
+from tests.engine.planner.distributed.estimates import JOINS, favoring
 from tests.engine.replication.helping import Helping
 from tests.engine.replication.in_process import Members, wait_for
 
@@ -67,12 +68,13 @@ def test_every_node_reads_a_part(nodes: Members) -> None:
 
 
 @pytest.mark.slow
-def test_joins_need_nothing_moved_between_nodes(helping: Helping, session: Session) -> None:
-    query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k, moods WHERE t.g < 4"
-    plan = session.plan(query)
-    assert any(fragment.moves() for fragment in plan.fragments())
+@pytest.mark.parametrize("kind", JOINS[:2])
+def test_joins_need_nothing_moved_between_nodes(kind, helping: Helping, session: Session) -> None:
+    query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k + 0, moods WHERE t.g < 4"
     groups = [number % 7 for number in range(0, 1500, 3) if number % 7 < 4]
-    assert session.execute(query).fetchall() == [(2 * len(groups), 2 * sum(groups))]
+    with favoring(kind):
+        assert f": {kind} of u " in str(session.execute(f"EXPLAIN {query}").fetchall())
+        assert session.execute(query).fetchall() == [(2 * len(groups), 2 * sum(groups))]
     assert helping.asked
 
 

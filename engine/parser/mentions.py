@@ -1,0 +1,106 @@
+"""These functions tell which words and names occur in any piece of SQL, outside its strings and comments."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .names import name_at
+from .references import References, references
+from .text_cache import by_text
+
+_QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
+"""Words that a definition has only where there is a query in it."""
+_WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})
+
+
+def identifiers(sql: str) -> set[str]:
+    """Return all that may be a name, in lowercase. Operators count, since a macro may be named like one."""
+    return {lexeme.identifier.lower() for lexeme in significant(sql)}
+
+
+def keywords(sql: str) -> set[str]:
+    """Return the unquoted words, in uppercase."""
+    return {lexeme.upper for lexeme in significant(sql)}
+
+
+@by_text
+def references_in(sql: str) -> References:
+    """Return the relations, functions, sequences and types that a text uses."""
+    return references(significant(sql))
+
+
+def referenced_tables(sql: str) -> list[tuple[tuple[str, ...], int]]:
+    """Return the name after each REFERENCES, with the position of that keyword."""
+    lexemes = significant(sql)
+    found = ((name_at(lexemes, at + 1), one) for at, one in enumerate(lexemes) if one.upper == "REFERENCES")
+    return [(name[0], one.start + 1) for name, one in found if name is not None]
+
+
+def first_parentheses(sql: str) -> str:
+    """Return the first pair of parentheses with what they enclose, or an empty string."""
+    lexemes = significant(sql)
+    opening = next((at for at, one in enumerate(lexemes) if one.text == "("), len(lexemes))
+    end = matching_parenthesis(lexemes, opening)
+    return "" if end is None else sql[lexemes[opening].start : lexemes[end].end]
+
+
+def calls_and_operators(sql: str) -> list[str]:
+    """Return the names of all that a text may call."""
+    pairs = pairwise(significant(sql))
+    return [one.identifier for one, after in pairs if one.kind is Kind.SYMBOL or after.text == "("]
+
+
+def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
+    """Return the lowercase name of each call with the string that its arguments begin with, if any.
+
+    The result is None if the text may contain a query, or ends inside a quote.
+    """
+    lexemes = significant(sql)
+    if any(_begins_query(lexemes, at) or one.kind is Kind.UNFINISHED for at, one in enumerate(lexemes)):
+        return None
+    return [
+        (one.identifier.lower(), _string_at(lexemes, at + 2))
+        for at, (one, after) in enumerate(pairwise(lexemes))
+        if after.text == "(" and one.kind in (Kind.WORD, Kind.QUOTED)
+    ]
+
+
+def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a word of a definition may begin a query."""
+    word = lexemes[index].upper
+    if word not in _QUERY_WORDS:
+        return False
+    before = [one.upper for one in lexemes[max(index - 2, 0) : index]]
+    after = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
+    if word == "WITH":
+        is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] in (
+            ["("],
+            ["="],
+            ["&&"],
+        )
+        return not is_clause and after != ["TIME", "ZONE"]
+    if word == "SELECT":
+        return True
+    return (
+        before not in (["IS", "DISTINCT"], ["NOT", "DISTINCT"])
+        and _function_around(lexemes, index) not in _WITH_FROM
+    )
+
+
+def _function_around(lexemes: list[Lexeme], index: int) -> str:
+    """The word before the innermost parenthesis around a lexeme."""
+    depth = 0
+    for at in range(index - 1, 0, -1):
+        depth += (lexemes[at].text == ")") - (lexemes[at].text == "(")
+        if depth < 0:
+            return lexemes[at - 1].upper
+    return ""
+
+
+def _string_at(lexemes: list[Lexeme], index: int) -> str | None:
+    """The value of the text that stands at `index`, if one does."""
+    found = lexemes[index] if index < len(lexemes) else None
+    if found is None or found.kind is not Kind.STRING or not found.text.startswith("'"):
+        return None
+    return found.value

@@ -1,0 +1,46 @@
+"""This module finds the RETURNING clause of any write, also of a form that only DuckDB can take apart."""
+
+from __future__ import annotations
+
+from ..errors import ProgrammingError
+from .brackets import find_word
+from .lexer import Kind, leading, significant
+from .target import find_target
+
+_AFTER_TARGET = frozenset(
+    {
+        "SET",
+        "VALUES",
+        "SELECT",
+        "WHERE",
+        "USING",
+        "DEFAULT",
+        "BY",
+        "ON",
+        "RETURNING",
+        "FROM",
+        "WITH",
+        "OVERRIDING",
+    }
+)
+
+
+def split_returning(sql: str) -> tuple[str, str | None]:
+    """Return a write or its tail up to RETURNING, and the list after it. Neither ends with a comment."""
+    lexemes = [one for one in significant(sql) if one.text != ";"]
+    at = find_word(lexemes[:-1], "RETURNING")
+    head = sql[: lexemes[:at][-1].end] if lexemes[:at] else ""
+    return head, None if at is None else sql[lexemes[at + 1].start : lexemes[-1].end]
+
+
+def returned_query(sql: str) -> str | None:
+    """Return a query of the target with the columns that a write returns, if it returns any. Raises errors.Error."""
+    if (listed := split_returning(sql)[1]) is None:
+        return None
+    if (target := find_target(sql)) is None:
+        raise ProgrammingError("statement has no target table", sqlstate="42601", position=1)
+    _, start, end = target
+    after = [one for one in leading(sql[end:], 2) if one.upper != "AS"]
+    if after and after[0].kind in (Kind.WORD, Kind.QUOTED) and after[0].upper not in _AFTER_TARGET:
+        end += after[0].end  # It is an alias.
+    return f"SELECT {listed} FROM {sql[start:end]}"
