@@ -69,12 +69,12 @@ class Statement:
         other.text, other._classified = text, self._classified
         return other
 
-    @cached_property
+    @property
     def lexemes(self) -> list[Lexeme]:
         """These are for code that rewrites the text in place, or looks inside expressions."""
         return significant(self.text)
 
-    @cached_property
+    @property
     def reader(self) -> Reader:
         """It adds the depth of each lexeme."""
         return Reader(self.text)

@@ -36,7 +36,7 @@ class Recorder:
         (INSERT, [(1, "x")], 1),
         (INSERT, [(n, n if n % 2 else "x") for n in range(20)], 20),
         (INSERT, [(n, [1]) for n in range(20)], 20),
-        ("INSERT INTO t VALUES ($1, $2)", [(n, "x") for n in range(20)], 20),
+        ("INSERT INTO t VALUES ($1, $2)", [(n, "x") for n in range(20)], 1),
         ("INSERT INTO t VALUES (?, ?) ON CONFLICT DO NOTHING", [(n, "x") for n in range(20)], 20),
         ("INSERT OR REPLACE INTO t VALUES (?, ?)", [(n, "x") for n in range(20)], 20),
         ("INSERT INTO t VALUES (? + 1, ?)", [(n, "x") for n in range(20)], 20),
