@@ -92,8 +92,8 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
     is_short = len(rows) <= _FEW_ROWS and len(rows) * 3 * width < _FEW_CHARACTERS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
     if reader is not None:
-        return [_Statement(from_arrow(insert.head), None, reader)]
-    return [_Statement(*one) for one in as_lists(insert.head, rows, _LISTED_ROWS)]
+        return [_Statement(from_arrow(insert.into), None, reader)]
+    return [_Statement(*one) for one in as_lists(insert.into, rows, _LISTED_ROWS)]
 
 
 def _changed(result: Result) -> int:

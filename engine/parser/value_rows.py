@@ -165,6 +165,11 @@ class Rows:
     clocks: frozenset[int]
 
     @property
+    def into(self) -> str:
+        """The statement up to VALUES."""
+        return self.head.rstrip()[: -len("VALUES")]
+
+    @property
     def are_parameters(self) -> bool:
         """Whether there is one row, which consists of the parameters in their order."""
         width = len(self.values)
