@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from . import forking, interruption
 from .access.masking import masked
-from .commands.settings import keep
+from .commands.settings import keep_initial
 from .dispatch import pipeline
 from .dispatch.cached_plans import CachedPlan, CachedPlans
 from .dispatch.deprecated_lookups import DeprecatedLookups
@@ -45,7 +45,6 @@ from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
 from .parser.statement import Statement
 from .planner.costs import Step, StepState
-from .settings import SESSION_SETTINGS
 from .storage import duck
 from .transactions.transaction import State
 from .types import Parameters, quote_string
@@ -119,6 +118,7 @@ class Session(DeprecatedLookups):
         self.context.client = self.client
         self.context.as_meant = self._as_meant
         self.context.in_duckdb = self._in_duckdb
+        self.context.resolved = self._resolved
         self.context.to_bind = self._to_bind
         self.context.subscribe = _subscribe
         self.is_counted = True
@@ -242,6 +242,7 @@ class Session(DeprecatedLookups):
 
     def resume(self) -> None:
         """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
+        self.context.security.expire_local()
         if self._reconnection.is_due() and self.running is None:
             self._reconnection.reconnect()
 
@@ -302,10 +303,7 @@ class Session(DeprecatedLookups):
     def begin_with(self, settings: Mapping[str, str]) -> None:
         """Give settings the values to which RESET goes back. Raises errors.Error."""
         for name, value in settings.items():
-            if name in SESSION_SETTINGS:
-                keep(self.context, name, value)
-                self.context.initial_settings[name] = value
-            else:
+            if not keep_initial(self.context, name, value):
                 self.execute(f"SET {name} = {quote_string(value)}").close()
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
@@ -415,15 +413,16 @@ class Session(DeprecatedLookups):
 
         if self.context.has_own_state:
             self.set_aside()  # It is bound on the connection from which rows come.
-        sql = sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text
-        return sql if (resolved := self.resolution(sql)) is None else resolved.text
+        return self._resolved(sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text)
 
     def _in_duckdb(self, sql: str) -> str:
         return sql if (translation := self.translation(sql)) is None else translation.text
 
     def _as_meant(self, sql: str) -> str:
         """A text of the client's in DuckDB's SQL, and the same in every session. Raises errors.Error."""
-        sql = self._in_duckdb(sql)
+        return self._resolved(self._in_duckdb(sql))
+
+    def _resolved(self, sql: str) -> str:
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
     def _begin(self, sql: str, parameters: Parameters) -> Running:
@@ -443,17 +442,10 @@ class Session(DeprecatedLookups):
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
         """Plan a query without running it. Raises errors.Error."""
-        from .planner.plan import Plan
-        from .planner.tier import Tier
-
         self.catch_up()
         sql = self._as_meant(sql)
         self.set_aside()
-        shard = queries.known_shard(self.context, sql, parameters)
-        if shard is not None:
-            version = self.context.gateway.catalog.version
-            return Plan(Tier.ROUTE, "cached statement shape", (), version, shard)
-        return queries.plan(self.context, sql, parameters)
+        return queries.route_or_plan(self.context, sql, parameters)
 
     def describe(self, sql: str, declared: Sequence[str | None] = ()) -> Described:
         """What one statement in DuckDB's SQL takes and gives, without running it. Raises errors.Error.
@@ -464,8 +456,7 @@ class Session(DeprecatedLookups):
 
         self.catch_up()
         nesting.check(sql, partial(duck.parse, self.context.connections.gateway))
-        if self.client.protocol != EMBEDDED:
-            permission.check(self.context, Statement(sql))
+        permission.check(self.context, Statement(sql))
         key = (sql, tuple(declared), self.context.gateway.catalog.version)
         if self.context.has_own_state or self.context.has_own_macros:
             self.set_aside()  # DuckDB is asked on the connection from which its rows come.

@@ -287,7 +287,9 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "schema_statements",
         "temporaries",
     }
-    shows_users |= file.path.startswith(("engine/postgres/pg_catalog/", "engine/postgres/ddl/"))
+    shows_users |= file.path.startswith(
+        ("engine/postgres/pg_catalog/", "engine/postgres/ddl/", "engine/postgres/settings/")
+    )
     if file.package == "engine" and not shows_users:
         yield from file.lines_with(r"(?:FROM|JOIN) (?:duckdb_|pragma_database)\w+\(")
 

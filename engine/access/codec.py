@@ -6,9 +6,11 @@ TypeError, which the catalog's codec tells as damage.
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from .policies import Policy, RowSecurity
 from .rights import Right, TableRight
 from .roles import Access, Object, Priority, Role
 
@@ -19,8 +21,10 @@ if TYPE_CHECKING:
 def access_to_json(access: Access) -> dict[str, Any]:
     """A JSON object from which `access_from_json` makes an equal value."""
     made = {"made": access.made} if access.made else {}
+    secured = [{"object": list(key), **asdict(one)} for key, one in sorted(access.row_security.items())]
     return {
         **made,
+        **({"row_security": secured} if secured else {}),
         "roles": [_role_to_json(role) for _, role in sorted(access.roles.items())],
         "grants": [
             {"object": list(target), "role": role, "rights": sorted(rights)}
@@ -44,7 +48,25 @@ def access_from_json(value: Any) -> Access:
     made = value.get("made", 0)
     if not isinstance(made, int):
         raise ValueError("role count is not a number")
-    return Access({role.name: role for role in roles}, grants, owners, made)
+    secured = {_object(each["object"]): _row_security(each) for each in _list(value.get("row_security", []))}
+    return Access({role.name: role for role in roles}, grants, owners, made, secured)
+
+
+def _row_security(value: Any) -> RowSecurity:
+    policies = tuple(
+        Policy(
+            _text(one["name"]),
+            _text(one["command"]),
+            _boolean(one["is_permissive"]),
+            tuple(map(_text, one["roles"])),
+            _text(one["using"]),
+            _text(one["check"]),
+        )
+        for one in value["policies"]
+    )
+    return RowSecurity(
+        _boolean(value["is_enabled"]), _boolean(value["is_forced"]), _boolean(value["is_invoker"]), policies
+    )
 
 
 def _role_to_json(role: Role) -> dict[str, Any]:
@@ -68,6 +90,9 @@ def _role_to_json(role: Role) -> dict[str, Any]:
         **limit,
         **concurrency,
         **priority,
+        **({"bypasses_policies": True} if role.bypasses_policies else {}),
+        **({} if role.inherits else {"inherits": False}),
+        **({"locked_settings": dict(sorted(role.locked_settings.items()))} if role.locked_settings else {}),
     }
 
 
@@ -87,6 +112,11 @@ def _role_from_json(value: Any) -> Role:
         statement_limit_ms=_limit(value.get("statement_limit_ms")),
         concurrency_limit=_limit(value.get("concurrency_limit")),
         priority=Priority[_text(value["priority"])] if "priority" in value else None,
+        bypasses_policies=_boolean(value.get("bypasses_policies", False)),
+        inherits=_boolean(value.get("inherits", True)),
+        locked_settings={
+            _text(name): _text(one) for name, one in dict(value.get("locked_settings", {})).items()
+        },
     )
 
 

@@ -9,7 +9,7 @@ statement needs (`executor/privileges/permission.py`).
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime
 from enum import IntEnum
@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from .policies import RowSecurity
 from .rights import Right, TableRight
 
 if TYPE_CHECKING:
@@ -30,6 +31,11 @@ RELATION = "RELATION"
 
 Object = tuple[str, str, str]
 """(kind, schema, name), the names folded: what can be owned. kind: RELATION, or that of a definition."""
+
+COLUMN = "COLUMN "
+"""The kind of a column is this followed by its name. Its schema and name are those of its table."""
+
+COLUMN_RIGHTS = (TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE)
 
 THE_DATABASE: Object = ("DATABASE", "", "")
 """In a database that CREATE DATABASE has made, what its owner owns."""
@@ -76,6 +82,11 @@ class Role:
     """The role, and each of its members, may run this many scans at once on a node."""
     priority: Priority | None = None
     """A role without a priority inherits one."""
+    bypasses_policies: bool = False
+    inherits: bool = True
+    """Otherwise it has the privileges of its groups only after SET ROLE."""
+    locked_settings: Mapping[str, str] = field(default_factory=dict)
+    """A session that logs in as this role, or sets it, has these custom settings and cannot change them."""
 
     def __post_init__(self) -> None:
         if not self.identity:
@@ -98,6 +109,7 @@ class Access:
     grants: Mapping[Object, Mapping[str, frozenset[TableRight]]] = field(default_factory=dict)
     owners: Mapping[Object, str] = field(default_factory=dict)
     made: int = 0
+    row_security: Mapping[Object, RowSecurity] = field(default_factory=dict)
 
     @property
     def has_users(self) -> bool:
@@ -105,9 +117,21 @@ class Access:
         return any(role.login for role in self.roles.values())
 
     @property
-    def has_quotas(self) -> bool:
-        """Whether any role has a concurrency limit or a priority, which earlier releases would forget."""
-        return any(role.concurrency_limit or role.priority for role in self.roles.values())
+    def needs_newest_format(self) -> bool:
+        """Whether it has something that earlier releases would forget, or fail to enforce."""
+        return (
+            bool(self.row_security)
+            or any(kind.startswith(COLUMN) for kind, _, _ in self.grants)
+            or any(
+                one.concurrency_limit
+                or one.priority
+                or one.bypasses_policies
+                or one.locked_settings
+                or not one.inherits
+                or any("." in name for name in one.settings)
+                for one in self.roles.values()
+            )
+        )
 
     def find(self, name: str) -> Role | None:
         """The role of this name, or None. PUBLIC is none."""
@@ -133,7 +157,14 @@ class Access:
         return found is not None and found.superuser
 
     def acting_as(self, name: str) -> frozenset[str]:
-        """The role, those that it is a member of, directly or not, and PUBLIC."""
+        """Return the role, those whose privileges it inherits, and PUBLIC."""
+        return self._reached(name, only_inherited=True)
+
+    def memberships(self, name: str) -> frozenset[str]:
+        """Return the role, those that it is a member of, directly or not, and PUBLIC."""
+        return self._reached(name, only_inherited=False)
+
+    def _reached(self, name: str, *, only_inherited: bool) -> frozenset[str]:
         found: set[str] = {PUBLIC}
         waiting = [name.lower()]
         while waiting:
@@ -141,7 +172,7 @@ class Access:
             role = self.roles.get(one)
             if one not in found and role is not None:
                 found.add(one)
-                waiting += role.members_of
+                waiting += role.members_of if role.inherits or not only_inherited else ()
         return frozenset(found)
 
     def may(self, name: str, right: Right) -> bool:
@@ -195,10 +226,76 @@ class Access:
         granted = self.grants.get(target, {})
         return any(right in granted.get(one, ()) for one in self.acting_as(name))
 
+    def granted_columns(self, name: str, table: Object, right: TableRight) -> set[str]:
+        """Return the columns on which a role has a privilege by a grant of its own."""
+        return {
+            one[0].removeprefix(COLUMN) for one in self.columns_of(table) if self.may_on(name, one, right)
+        }
+
+    def columns_of(self, table: Object) -> list[Object]:
+        """Return the columns of a table that have grants."""
+        return [one for one in self.grants if one[1:] == table[1:] and _whole(one) == table != one]
+
+    def is_subject(self, name: str, table: Object) -> bool:
+        """Return whether the policies of a table apply to a role."""
+        security, role = self.row_security.get(table), self.find(name)
+        if (
+            security is None
+            or not security.is_enabled
+            or role is None
+            or role.superuser
+            or role.bypasses_policies
+        ):
+            return False
+        return security.is_forced or not self.owns(name, table)
+
+    def is_restricted(self, name: str, table: Object) -> bool:
+        """Return whether policies or column privileges hide a part of a table from a role."""
+        return self.is_subject(name, table) or (
+            not self.may_on(name, table, TableRight.SELECT)
+            and any(self.granted_columns(name, table, right) for right in COLUMN_RIGHTS)
+        )
+
+    def restricted_tables(self, name: str) -> set[Object]:
+        """Return the tables for which a role `is_restricted`."""
+        with_columns = (_whole(one) for one in self.grants if one[0].startswith(COLUMN))
+        return {one for one in {*self.row_security, *with_columns} if self.is_restricted(name, one)}
+
+    def reader_of(self, view: Object, current_role: str) -> str:
+        """Return the role as which a view reads its tables, or an empty name for the superusers."""
+        name = (
+            current_role
+            if self.row_security.get(view, RowSecurity()).is_invoker
+            else self.owners.get(view, "")
+        )
+        return "" if self.is_superuser(name) else name
+
+    def with_row_security(self, table: Object, security: RowSecurity) -> Access:
+        """Replace the row-level security of a table or view."""
+        changed = {**self.row_security, table: security}
+        return replace(self, row_security={key: one for key, one in changed.items() if one != RowSecurity()})
+
+    def with_columns(self, table: Object, old: Sequence[str], new: Sequence[str]) -> Access:
+        """Have the grants of a table follow a renamed column, and go with a dropped one."""
+        changed = self
+        for at, name in enumerate(old):
+            if name not in new:
+                column, is_renamed = (
+                    column_of(table, name),
+                    len(old) == len(new) and {*old} - {*new} == {name},
+                )
+                if is_renamed and new[at] not in old:
+                    changed = changed.with_renamed(column, column_of(table, new[at]))
+                else:
+                    changed = changed.without_objects([column])
+        return changed
+
     def may_write(self, name: str, target: Object) -> bool:
         """Whether a role may change rows of a table in any way."""
         rights = (TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE, TableRight.TRUNCATE)
-        return any(self.may_on(name, target, right) for right in rights)
+        return any(
+            self.may_on(name, one, right) for one in (target, *self.columns_of(target)) for right in rights
+        )
 
     def with_role(self, role: Role) -> Access:
         """With a role added, or put in the place of the one of that name."""
@@ -227,6 +324,13 @@ class Access:
                 + (f" and {len(owned) - 1} more" if owned[1:] else ""),
                 hint="Reassign the objects with ALTER TABLE … OWNER TO …, or drop them.",
             )
+        for table, security in self.row_security.items():
+            if policy := next((one for one in security.policies if role.name in one.roles), None):
+                raise ProgrammingError(
+                    f'role "{role.name}" cannot be dropped because policy "{policy.name}" on "{table[2]}" names it',
+                    sqlstate="2BP01",
+                    hint="Drop the policy, or change its roles with ALTER POLICY … TO.",
+                )
         roles = {
             other.name: replace(other, members_of=other.members_of - {role.name})
             for other in self.roles.values()
@@ -248,12 +352,13 @@ class Access:
             if name in makers or not _is_default(kind)
         }
         owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
-        return Access(other.roles, _filled(grants), owners, other.made)
+        row_security = {table: one.with_role_names(names) for table, one in self.row_security.items()}
+        return Access(other.roles, _filled(grants), owners, other.made, row_security)
 
     def with_membership(self, name: str, group: str) -> Access:
         """With one role a member of another. Raises ProgrammingError (0LP01) where that would be a circle."""
         role, other = self.role(name), self.role(group)
-        if role.name in self.acting_as(other.name):
+        if role.name in self.memberships(other.name):
             raise ProgrammingError(
                 f'role "{other.name}" is a member of role "{role.name}"',
                 sqlstate="0LP01",
@@ -299,18 +404,22 @@ class Access:
         """Without the owners of objects that are no more, and the grants on them."""
         left = set(gone)
         left |= {one for one in self.grants if _is_default(one[0]) and ("SCHEMA", "main", one[1]) in left}
+        left |= {one for one in self.grants if _whole(one) in left}
         return replace(
             self,
+            row_security={target: one for target, one in self.row_security.items() if target not in left},
             grants={target: granted for target, granted in self.grants.items() if target not in left},
             owners={target: owner for target, owner in self.owners.items() if target not in left},
         )
 
     def with_renamed(self, old: Object, new: Object) -> Access:
         """With what is known of one object under another name."""
+        names = {old: new} | {one: (one[0], *new[1:]) for one in self.columns_of(old)}
         return replace(
             self,
-            grants={new if target == old else target: granted for target, granted in self.grants.items()},
-            owners={new if target == old else target: owner for target, owner in self.owners.items()},
+            grants={names.get(target, target): granted for target, granted in self.grants.items()},
+            owners={names.get(target, target): owner for target, owner in self.owners.items()},
+            row_security={names.get(target, target): one for target, one in self.row_security.items()},
         )
 
     def check_grantees(self, names: Iterable[str]) -> None:
@@ -320,6 +429,16 @@ class Access:
 
     def _grantee(self, name: str) -> str:
         return PUBLIC if name.lower() == PUBLIC else self.role(name).name
+
+
+def column_of(table: Object, name: str) -> Object:
+    """Return the object under which a column has its grants."""
+    return COLUMN + name.lower(), *table[1:]
+
+
+def _whole(target: Object) -> Object:
+    """Return the table of a column, and any other object itself."""
+    return (RELATION, *target[1:]) if target[0].startswith(COLUMN) else target
 
 
 def _is_default(kind: str) -> bool:

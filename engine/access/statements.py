@@ -2,11 +2,11 @@
 
     CREATE USER|ROLE [IF NOT EXISTS] name [WITH] [PASSWORD 'text'|NULL] [[NO]LOGIN] [[NO]SUPERUSER]
         [CONNECTION LIMIT n] [STATEMENT LIMIT 'duration'|NULL] [VALID UNTIL 'time'] [IN ROLE name, …]
-        [CONCURRENCY LIMIT n|NULL] [PRIORITY LOW|NORMAL|HIGH|NULL]
+        [CONCURRENCY LIMIT n|NULL] [PRIORITY LOW|NORMAL|HIGH|NULL] [[NO]BYPASSRLS] [[NO]INHERIT]
     ALTER USER|ROLE name [WITH] the same, or RENAME TO name
-    ALTER USER|ROLE name SET setting TO|= value|DEFAULT, or RESET setting|ALL
+    ALTER USER|ROLE name SET setting TO|= value [LOCKED]|DEFAULT, or RESET setting|ALL
     DROP USER|ROLE [IF EXISTS] name, …
-    GRANT|REVOKE right, … ON [TABLE] name, … | ALL TABLES|SEQUENCES IN SCHEMA name TO|FROM role|PUBLIC, …
+    GRANT|REVOKE right [(column, …)], … ON [TABLE] name, … | ALL TABLES|SEQUENCES IN SCHEMA name TO|FROM role|PUBLIC, …
     GRANT USAGE ON SCHEMA name TO role, …; GRANT CONNECT ON DATABASE name TO role, …
     ALTER DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA name, …] GRANT|REVOKE right, … ON TABLES|SEQUENCES TO|FROM …
     GRANT|REVOKE right, … ON SYSTEM TO|FROM role, …
@@ -19,6 +19,7 @@ Promises: an error names no password. Leaves to others: whether the roles and ta
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -28,12 +29,13 @@ from ..parser.durations import milliseconds
 from ..parser.lexer import Kind
 from ..parser.words import Words
 from .rights import Right, TableRight
-from .roles import NEW_SEQUENCES, NEW_TABLES, Priority
+from .roles import COLUMN_RIGHTS, NEW_SEQUENCES, NEW_TABLES, Priority
 
 _ROLE_USAGE = (
     "CREATE USER name [PASSWORD 'text'] [[NO]LOGIN] [[NO]SUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
-    " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY LOW | NORMAL | HIGH] [IN ROLE name];"
-    " ALTER USER takes the same, RENAME TO, SET setting = value and RESET setting."
+    " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY LOW | NORMAL | HIGH] [IN ROLE name]"
+    " [[NO]BYPASSRLS] [[NO]INHERIT];"
+    " ALTER USER takes the same, RENAME TO, SET setting = value [LOCKED] and RESET setting."
 )
 _GRANT_USAGE = (
     f"GRANT {' | '.join(TableRight)} | ALL ON [TABLE] name TO role; GRANT {' | '.join(Right)} | ALL ON SYSTEM TO role;"
@@ -58,6 +60,10 @@ _SWITCHES: dict[str, tuple[str, bool]] = {
     "NOLOGIN": ("login", False),
     "SUPERUSER": ("superuser", True),
     "NOSUPERUSER": ("superuser", False),
+    "BYPASSRLS": ("bypasses_policies", True),
+    "NOBYPASSRLS": ("bypasses_policies", False),
+    "INHERIT": ("inherits", True),
+    "NOINHERIT": ("inherits", False),
 }
 _MOST_CONNECTIONS = 1_000_000
 
@@ -88,6 +94,7 @@ class SetForRole:
     name: str
     setting: str | None
     value: str | None
+    is_locked: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +115,8 @@ class GrantOnTables:
     schema: str
     roles: tuple[str, ...]
     only_sequences: bool = False
+    columns: tuple[tuple[TableRight, str], ...] = ()
+    """These privileges are on single columns."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,13 +225,13 @@ def _role(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | Drop
 def _setting(words: Words, role: str, *, sets: bool) -> SetForRole:
     if not sets and words.take("ALL"):
         return SetForRole(role, None, None)
-    setting = "timezone" if words.take("TIME", "ZONE") else words.name().lower()
+    setting = "timezone" if words.take("TIME", "ZONE") else ".".join(words.qualified_name()).lower()
     if not sets:
         return SetForRole(role, setting, None)
     if not words.take("="):
         words.take("TO")
     value = None if words.take("DEFAULT") else words.value()
-    return SetForRole(role, setting, value)
+    return SetForRole(role, setting, value, value is not None and words.take("LOCKED"))
 
 
 def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
@@ -317,7 +326,12 @@ def _time(words: Words) -> datetime | None:
 
 
 def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | GrantOfAll:
-    named = _granted(words)
+    columns: list[tuple[TableRight, str]] = []
+    named = _granted(words, columns)
+    if columns:
+        words.expect("ON")
+        words.take("TABLE")
+        return replace(_on_tables(words, _table_rights(named), gives), columns=tuple(columns))
     if not words.take("ON"):
         groups = tuple(named)
         return GrantRoles(gives, groups, _receivers(words, gives))
@@ -334,21 +348,29 @@ def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRo
         _names(words)
         return _of_all(words, named, kind, gives)
     is_sequence = words.take_one("TABLE", "SEQUENCE") == "SEQUENCE"
-    rights = _sequence_rights(named) if is_sequence else _table_rights(named)
+    return _on_tables(words, _sequence_rights(named) if is_sequence else _table_rights(named), gives)
+
+
+def _on_tables(words: Words, rights: tuple[TableRight, ...], gives: bool) -> GrantOnTables:
     tables = [words.qualified_name()]
     while words.take(","):
         tables.append(words.qualified_name())
     return GrantOnTables(gives, rights, tuple(tables), "", _receivers(words, gives))
 
 
-def _granted(words: Words) -> list[str]:
-    """The rights or roles behind GRANT or REVOKE."""
+def _granted(words: Words, columns: list[tuple[TableRight, str]] | None = None) -> list[str]:
+    """Read the privileges or roles after GRANT or REVOKE. Privileges with a column list go to `columns` instead."""
     named: list[str] = []
-    while not named or words.take(","):
+    while not (named or columns) or words.take(","):
         named.append(words.name())
         # Some rights have two words.
         while words.next is not None and words.next.upper in ("USERS", "FILES", "EXTENSIONS", "PRIVILEGES"):
             named[-1] += f" {words.name()}"
+        if columns is not None and words.next is not None and words.next.text == "(":
+            written = named.pop()
+            if not (rights := [one for one in _table_rights([written]) if one in COLUMN_RIGHTS]):
+                raise _no_such_right([written], "a column", [*COLUMN_RIGHTS])
+            columns += [(right, name) for name in words.names() for right in rights]
     return named
 
 

@@ -13,7 +13,7 @@ from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
+from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
 from ..errors import InternalError
 from ..lazy import dataclass
 from ..parser.sort_keys import SortKey
@@ -553,8 +553,12 @@ class Catalog:
         what is new, and whose default privileges it gets; empty where no statement has made it.
         """
         access = self.access
-        if not access.owners and not access.grants and not maker and not self.options:
+        if not (access.owners or access.grants or access.row_security or maker or self.options):
             return self
+        for key in {one[1:] for one in access.grants if one[0].startswith(COLUMN)}:
+            if (was := before.listed_table(*key)) and (now := self.listed_table(*key)):
+                names = ([column.name.lower() for column in table.columns] for table in (was, now))
+                access = access.with_columns((RELATION, *key), *names)
         old, new = before.objects(), self.objects()
         gone, come = old - new, new - old
         options = {key: one for key, one in self.options.items() if (RELATION, *key) not in gone}

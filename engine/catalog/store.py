@@ -196,7 +196,7 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.has_quotas:
+    if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.needs_newest_format:
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS

@@ -28,9 +28,8 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
         raise ProgrammingError(
             f"{tag} cannot run inside a transaction block", sqlstate="25001", hint="COMMIT or ROLLBACK first."
         )
-    control = context.gateway.access
-    is_free = not control.has_users or control.may_everything(context.client)
-    who = None if is_free else context.client.user
+    role = context.gateway.access.restricted_role(context.client)
+    who = None if role is None else role.name
     if isinstance(statement, CreateDatabase):
         _create(context, databases, statement, who)
     else:
@@ -59,7 +58,7 @@ def _create(context: Context, databases: Databases, statement: CreateDatabase, w
         context.notices.append(Notice(f'database "{statement.name}" already exists, skipping', "42P04"))
         return
     access = context.gateway.access.rules
-    owner = context.client.user
+    owner = context.client.current_user
     if statement.owner is not None and access.has_users:
         owner = access.role(statement.owner).name
     if who is not None:

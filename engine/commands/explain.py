@@ -26,7 +26,6 @@ from ..gateway.composed import Composed, at_position, check, numbered_from, part
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
-from ..gateway.services.access_control import EMBEDDED
 from ..gateway.shards.binding import attached_sql
 from ..parser.classify import DDL, DML, StatementKind
 from ..parser.explain import AS_SQL, ExplainParts
@@ -81,7 +80,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
 
 def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
     """DuckDB's own answer. It names shards, and shows what views and statistics say: not for everybody."""
-    if context.client.protocol != EMBEDDED and not context.gateway.access.may_everything(context.client):
+    if not context.gateway.access.may_everything(context.client):
         raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
     context.gateway.transactions.show()

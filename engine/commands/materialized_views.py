@@ -7,7 +7,7 @@ An incremental one is a view with an option instead (`executor/incremental_views
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 
 from .. import interruption
 from ..access.roles import RELATION
@@ -122,6 +122,8 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     """Do now what the job of an incremental view would. A transaction leaves that to the job."""
     gateway = context.gateway
     check_owns(context, key)
+    if permission.may_have_policies(context):
+        _check_reads_all_rows(context, key)
     if context.connections.transactions.explicit is not None or gateway.open_session is None:
         return
     if not is_at_primary:
@@ -138,6 +140,19 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
         if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
             session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
         maintain(gateway, session, key)
+
+
+def _check_reads_all_rows(context: Context, key: Key) -> None:
+    """Refuse to maintain a view over hidden rows, whose values an error could quote."""
+    from ..executor.row_security.inspector import Inspector, table_sql  # Late: few databases have policies.
+    from ..executor.row_security.rewriter import unsupported
+
+    view, inspector = (RELATION, *key), Inspector(context, context.client.current_user.lower())
+    if inspector.role and (
+        tables := inspector.trace(Statement(f"FROM {table_sql(view)}")).protected - {view}
+    ):
+        hint = "Create it as a role that bypasses the policies, and give it policies of its own."
+        raise unsupported("an incremental materialized view", min(tables), hint)
 
 
 def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
@@ -160,8 +175,11 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
         context.client = caller
     if options.is_populated != has_data:  # First: DDL after a write would have to copy the table.
         context.run(f"ALTER TABLE {target} SET (populated = {has_data})").close()
-    context.run(f"DELETE FROM {target} AS {REFRESHING}").close()
-    return context.run(insert).rowcount if has_data else 0
+    access = context.gateway.catalog.access
+    owner = access.reader_of((RELATION, *table.key), "") if access.row_security else ""
+    with context.security.as_role(owner) if owner else nullcontext():
+        context.run(f"DELETE FROM {target} AS {REFRESHING}").close()
+        return context.run(insert).rowcount if has_data else 0
 
 
 def _exists(context: Context, name: tuple[str, ...]) -> bool:

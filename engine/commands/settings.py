@@ -10,6 +10,7 @@ from ..executor.context import Context
 from ..executor.queries.queries import stream
 from ..executor.settings import emulated_settings, paths, profiling
 from ..executor.settings.duckdb_settings import apply_setting
+from ..executor.settings.security_settings import is_security_setting
 from ..gateway import listing
 from ..gateway.results.result import Result
 from ..gateway.setting_macros import READABLE, VARIABLE
@@ -49,13 +50,24 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     if parsed.verb == "LOAD":
         context.gateway.has_foreign_functions = True
     with context.gateway.settings_changes:
-        return apply_setting(context.gateway, context.connections, parsed)
+        result = apply_setting(context.gateway, context.connections, parsed)
+    if parsed.scope == "VARIABLE" and "." in parsed.name:
+        context.security.read_variable(parsed.name)
+    return result
 
 
 def _is_kept(context: Context, parsed: Configuration) -> bool:
     """Run it if it is about a setting of our own, or one that we keep for DuckDB: whether it is. Raises
     errors.Error."""
     name = parsed.name
+    if parsed.scope == "VARIABLE" and "." in name:
+        context.security.check_unlocked(name)
+        if len(parsed.value) == 1 and parsed.value[0].string is not None:
+            context.security.run(parsed)
+            return True
+    elif parsed.assigns and parsed.scope != "VARIABLE" and is_security_setting(name):
+        context.security.run(parsed)
+        return True
     if parsed.scope == "VARIABLE" or parsed.verb in ("INSTALL", "LOAD"):
         return False
     if name in SESSION_SETTINGS or name.startswith("duckraft_"):
@@ -81,6 +93,9 @@ def shown(context: Context, statement: Statement) -> Result | None:
         one = READABLE[words[0]]
         values = context.gateway.own_settings if one.is_global else context.own_settings
         return _row(one.name, values.get(one.name, one.default))
+    value = context.security.get(name) if is_security_setting(name := "".join(words)) else None
+    if value is not None and context.gateway.find_listed(tuple(name.split("."))) is None:
+        return _row(name, value)
     return _shown_of_transactions(context, words)
 
 
@@ -124,6 +139,18 @@ def _set_own(context: Context, parsed: Configuration) -> None:
     if parsed.verb != "RESET" and (parsed.constant is None or not parsed.has_operator):
         raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
     keep(context, name, default if parsed.resets else SESSION_SETTINGS[name].checked(parsed.constant or ""))
+
+
+def keep_initial(context: Context, name: str, value: str) -> bool:
+    """Set the value to which RESET returns, unless the setting is DuckDB's. Return whether it was set."""
+    if name in SESSION_SETTINGS:
+        keep(context, name, value)
+    elif is_security_setting(name):
+        context.security.assign(name, value)
+    else:
+        return False
+    context.initial_settings[name] = value
+    return True
 
 
 def keep(context: Context, name: str, value: str) -> None:

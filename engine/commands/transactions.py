@@ -20,7 +20,6 @@ from ..executor.queries.fragments import is_planned
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import OVER_VIEWS
 from ..gateway.results.result import Result
-from ..gateway.services.access_control import EMBEDDED
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..parser.transaction import (
@@ -190,9 +189,7 @@ def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
 def may_end(context: Context, owner: Owner | None) -> bool:
     """Whether the session may end a prepared transaction of this owner; for None, of any."""
     client = context.client
-    return owner == Owner(client.user, client.identity) or (
-        client.protocol == EMBEDDED or context.gateway.access.may_everything(client)
-    )
+    return owner == Owner(client.user, client.identity) or (context.gateway.access.may_everything(client))
 
 
 def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:

@@ -1,6 +1,9 @@
-"""This stage checks a client's privileges. Requests of other nodes were checked there, and are answered at once."""
+"""These stages enforce privileges and policies. Requests of other nodes were checked there, and are answered at
+once."""
 
 from __future__ import annotations
+
+from functools import partial
 
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
@@ -8,6 +11,7 @@ from ..executor.dml import listed_rows
 from ..executor.privileges import permission
 from ..executor.queries import fragments
 from ..executor.translations import is_outdated
+from ..executor.uncommitted_ddl import uncommitted_access, wait_for_ddl
 from ..gateway.participants.markers import HANDOVER, REQUEST, is_coordinator
 from ..gateway.results.result import Result
 from ..parser import nesting
@@ -43,6 +47,35 @@ def authorize(proceed: Handler, context: Context, statement: Statement, paramete
             return result
     _check(context, statement)
     return proceed(context, statement, parameters)
+
+
+def apply_policies(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Rewrite a statement for row-level security, and keep DDL from breaking a policy."""
+    catalog, admitted = context.gateway.catalog, context.connections.transactions.definitions.admitted_version
+    if (
+        catalog.uncommitted is not None
+        and catalog.version != admitted
+        and uncommitted_access(context, catalog)
+    ):
+        raise layout_changes.MovedError
+    if not catalog.access.row_security or context.is_secured:
+        return proceed(context, statement, parameters)
+    from ..executor.row_security import dependencies, enforcement  # Late: few databases have policies.
+
+    if statement.verb in ("CREATE", "ALTER", "DROP"):
+        dependencies.check_ddl(context, statement)
+    inner = statement.explained if statement.verb == "EXPLAIN" else statement
+    if (secured := enforcement.secure(context, inner, parameters)) is None:
+        return proceed(context, statement, parameters)
+    # The policies may name further tables.
+    run = partial(enforcement.run_secured, partial(wait_for_ddl, proceed), context, secured)
+    if inner is statement:
+        return enforcement.with_own_names(context, run(), statement, parameters)
+    from ..commands.restricted_explain import explain_secured
+
+    return explain_secured(context, statement, secured, run)
 
 
 def _check(context: Context, statement: Statement) -> None:

@@ -38,6 +38,7 @@ class Epoch(NamedTuple):
     names: object
     search_path: SearchPath | None
     settings_version: int
+    role: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,13 +70,17 @@ class CachedPlans:
         """The present one."""
         gateway = self._context.gateway
         return Epoch(
-            gateway.catalog, gateway.names_epoch, self._context.search_path, gateway.settings_version
+            gateway.catalog,
+            gateway.names_epoch,
+            self._context.search_path,
+            gateway.settings_version,
+            self._context.client.role,
         )
 
     def learn(self, sql: str, shown: str, before: Epoch, *, has_parameters: bool) -> None:
         """The session has just run a point statement or BEGIN, in DuckDB's SQL. before: the epoch when it began."""
         known, catalog = self._plans.get(sql), before.catalog
-        if known is not None and self._is_current(known.epoch):
+        if self._context.execution.has_policies or (known is not None and self._is_current(known.epoch)):
             return
         is_settled = not (
             catalog.uncommitted or catalog.pending or catalog.standby or catalog.resharding.closed
@@ -115,6 +120,8 @@ class CachedPlans:
             and context.search_path is epoch.search_path
             and gateway.settings_version == epoch.settings_version
             and context.catalog_version in (None, epoch.catalog.version)
+            and context.client.role == epoch.role
+            and context.security.local_in in (None, context.connections.transactions.explicit)
             and context.switches is None
             and context.group_sessions is None
             and context.noted_in is None

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from ..executor.context import Context
 from ..executor.privileges import permission
-from ..gateway.services.access_control import EMBEDDED
 from ..monitoring.execution import Execution
 from ..parser.statement import Statement
 
@@ -30,9 +29,8 @@ class DeprecatedLookups:
         from ..executor.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
 
         _warn()
-        if self.context.client.protocol != EMBEDDED:
-            permission.check(self.context, Statement(sql))
-        return find_lookup(self.context, sql)
+        permission.check(self.context, Statement(sql))
+        return None if permission.may_have_policies(self.context) else find_lookup(self.context, sql)
 
     def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
         """Return whether the row of a lookup is what its query would give in this session now."""
@@ -45,7 +43,12 @@ class DeprecatedLookups:
             or context.statement_timeout_s is not None
         ):
             return False
-        if not context.plans_are_shared or context.has_own_state or context.temporaries:
+        if (
+            not context.plans_are_shared
+            or context.has_own_state
+            or context.temporaries
+            or context.client.role
+        ):
             return False
         if lookup.catalog_version != catalog.version or catalog.uncommitted is not None:
             return False

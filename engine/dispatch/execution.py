@@ -99,7 +99,7 @@ def _note_names(context: Context) -> None:
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a statement of a shape that needs no planning; None for any other."""
     sql = statement.written
-    if not context.gateway.placed.tables or statement.verb in _NEVER_FAST:
+    if not context.gateway.placed.tables or statement.verb in _NEVER_FAST or context.connections.row_guards:
         _spill(context)
         return None
     from ..executor.dml import small_writes  # Late: both need sqlglot.
@@ -134,7 +134,7 @@ def _general_path(
 ) -> Result:
     """Run a statement of a shape that is not known to need one shard only."""
     context.connections.transactions.check_usable()
-    if is_hidden or _may_read_rows(context, statement):
+    if is_hidden or context.connections.row_guards or _may_read_rows(context, statement):
         with suppress(Error):  # A read of the shard raises it again.
             context.gateway.transactions.show()
     check_target(statement)

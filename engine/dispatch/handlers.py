@@ -30,6 +30,10 @@ def _select_locking(context: Context, statement: Statement, parameters: Paramete
 def _change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
     from ..commands.ddl.roles import change_roles
 
+    if statement.object_kind and not parameters:
+        from ..commands.ddl.policies import change_row_security
+
+        return change_row_security(context, statement)
     return change_roles(context, statement, parameters)
 
 

@@ -10,7 +10,7 @@ from functools import partial
 
 from ..executor.context import Handler
 from ..executor.uncommitted_ddl import wait_for_ddl
-from .authorization import authorize
+from .authorization import apply_policies, authorize
 from .execution import execute, use_result_cache
 from .retries import retry
 from .rewrites import follow_dependents, intercept, rewrite
@@ -28,6 +28,7 @@ STAGES = (
     # On the node that runs the statement, whose catalog therefore decides on privileges:
     wait_for_ddl,
     authorize,
+    apply_policies,
     reserve_sequences,
     rewrite,
     distribute,

@@ -44,6 +44,14 @@ def follow_dependents(
     """Check or update what depends on the object of a DDL statement: columns of an enum, views, the search path."""
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
+    is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
+    if statement.object_kind == "POLICY" or (is_view and "SECURITY_INVOKER" in statement.keywords):
+        from ..commands.ddl import policies
+
+        if is_view and (created := policies.create_invoker_view(context, statement)) is not None:
+            return created
+        if not is_view and not context.client.node:
+            statement = policies.translated(context, statement)
     if statement.kind is StatementKind.ALTER and (altered := parse_alter_type(statement.text)) is not None:
         from ..commands.enums.statement import alter_type
 

@@ -9,9 +9,11 @@ from ..errors import Error, IntegrityError, ProgrammingError
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
 from ..executor.dml import temporary
+from ..executor.privileges import permission
 from ..gateway.results.result import Result
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
+from ..transactions.transaction import State
 from ..types import Parameters
 
 
@@ -22,6 +24,8 @@ def join_transaction(
     own = context.connections.transactions
     try:
         temporary.keep_up(context)
+        if own.explicit is None or own.explicit.state is State.ACTIVE:
+            context.security.prepare_for(statement.written)
         _take_group_snapshot(context, statement)
         if own.snapshots.is_held:
             layout_changes.check_snapshot(context, statement)
@@ -75,6 +79,8 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
 
         with suppress(Error):
             violations.tell(context.gateway, statement.written, error)
+    if isinstance(error, IntegrityError):
+        permission.hide_values(context, error)
     if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
         from ..cluster.distributed.names.unavailable_shards import tell_missing
 

@@ -88,7 +88,7 @@ def admit(context: Context, statement: Statement) -> None:
         return
     context.connections.transactions.check_usable()
     slots = max(gateway.threads, _MIN_SLOTS) * spread
-    scan = Scan(context.client.identity, shape, slots, gateway.access.quota(context.client))
+    scan = Scan(gateway.access.queue_of(context.client), shape, slots, gateway.access.quota(context.client))
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
     if gateway.catalog.version != catalog.version:
         raise MovedError  # Its tables or privileges may have changed while it waited.

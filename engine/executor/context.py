@@ -27,6 +27,7 @@ from . import layout_changes
 from .catalog_names import CatalogNames
 from .remote.primary_session import AtPrimary
 from .remote.read_consistency import ReadConsistency
+from .settings.security_settings import SecuritySettings
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
@@ -96,6 +97,10 @@ class Context:
     """The hashes of the latest queries that had to run again for Arrow. A routed one starts as Arrow next time."""
     may_queue = False
     """The session sets this until its statement has passed admission control (`admission.py`)."""
+    is_secured = False
+    """Whether the running statement has been rewritten for row-level security."""
+    resolved: Callable[[str], str]
+    """Applies the search path to a text; set by the session."""
     group_ddl: GroupDdl | None = None
     """Set by the coordinator while DDL that affects distributed tables runs."""
     translated: Translated | None = None
@@ -165,6 +170,7 @@ class Context:
         self.lock_tokens: dict[str, int] = {}
         """Of the locks with a time to live that it took, by the resource."""
         self.client = Client()
+        self.security = SecuritySettings(self)
         self.may_read_files = False
         """Whether the statement of a remote client that was checked last may: DuckDB keeps all others from them."""
         self.execution = Execution("", session, 0.0)
@@ -206,7 +212,7 @@ class Context:
     def timeout_s(self) -> float | None:
         """How long a statement may run: `statement_timeout`, within the STATEMENT LIMIT of the client's roles."""
         own_s = self.statement_timeout_s
-        limit_s = self.gateway.access.statement_limit_s(self.client) if self.client.identity else None
+        limit_s = self.gateway.access.statement_limit_s(self.client) if self.client.current_user else None
         return own_s if limit_s is None else min(own_s or limit_s, limit_s)
 
     @property

@@ -66,10 +66,9 @@ def check_write(context: Context, table: Table, sql: str) -> None:
 def check_owns(context: Context, key: tuple[str, str]) -> None:
     """Before a refresh."""
     control = context.gateway.access
-    if control.has_users and not control.may_everything(context.client):
-        role = control.check_same(context.client)
-        if not control.rules.owns(role.name, (RELATION, *key)):
-            raise ProgrammingError(f'must be owner of materialized view "{key[1]}"', sqlstate="42501")
+    role = control.restricted_role(context.client)
+    if role is not None and not control.rules.owns(role.name, (RELATION, *key)):
+        raise ProgrammingError(f'must be owner of materialized view "{key[1]}"', sqlstate="42501")
 
 
 def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:

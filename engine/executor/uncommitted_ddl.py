@@ -170,11 +170,32 @@ def _wait(context: Context, statement: Statement) -> Catalog:
     gateway, began_at = context.gateway, time.monotonic()
     while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
         names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
+        names = names | uncommitted_access(context, catalog)
         if statement.object_kind != "TASK" and not used_names(context, statement, names):
             break
         _check_is_there(context, statement, catalog)
         _wait_for_next(context, catalog, began_at)
     return catalog
+
+
+def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
+    """Return the names of the objects whose grants, owners or policies are uncommitted, if these bind the client."""
+    if (
+        catalog.uncommitted is None
+        or not context.client.current_user
+        or context.gateway.access.may_everything(context.client)
+    ):
+        return set()
+    before, now = catalog.uncommitted.levels[0].before.access, catalog.access
+    pairs = (before.grants, now.grants), (before.owners, now.owners), (before.row_security, now.row_security)
+    changed = {key for old, new in pairs for key in {*old, *new} if old.get(key) != new.get(key)}
+    # A policy may read another table.
+    return {
+        name
+        for _, _, name in (
+            changed if changed.isdisjoint(before.row_security) else {*changed, *now.row_security}
+        )
+    }
 
 
 def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:

@@ -42,6 +42,8 @@ class Execution:
     """Whether what is known of statements like it has spared it its planning."""
     is_point: bool = False
     """Whether it has run on a write set or the row cache."""
+    has_policies: bool = False
+    """Whether row-level security has rewritten it."""
     plan: Plan | None = None
     """That of a query, if it has one."""
     planning_s: float = 0.0

@@ -239,6 +239,8 @@ def classify(text: str) -> Classified:
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper
+    if first in _OF_GROUPS and (secured := _row_security_kind(lexemes)):
+        return Classified(StatementKind.ACCESS, object_kind=secured)
     if first in _OF_VIEWS and _is_about_materialized_view(lexemes):
         is_build = [lexeme.upper for lexeme in lexemes[:2]] == ["REFRESH", "INCREMENTAL"]
         return Classified(StatementKind.MATERIALIZED, object_kind="BUILD" if is_build else "")
@@ -275,6 +277,14 @@ def classify(text: str) -> Classified:
     }.get(first)
     found = special(lexemes) if special is not None else Classified(StatementKind.QUERY)
     return Classified(_kind_of_query(text)) if found.kind is StatementKind.QUERY else found
+
+
+def _row_security_kind(lexemes: list[Lexeme]) -> str:
+    """Return the object kind of a statement that configures row-level security, and nothing for any other."""
+    if lexemes[1:] and lexemes[1].upper == "POLICY":
+        return "POLICY"
+    words = " ".join(one.upper or one.text[0] for one in lexemes) if lexemes[0].upper == "ALTER" else ""
+    return "ROW SECURITY" if " ROW LEVEL SECURITY" in words or "SET ( SECURITY_INVOKER" in words else ""
 
 
 def _is_about_tasks(lexemes: list[Lexeme]) -> bool:

@@ -63,5 +63,8 @@ def parse_configuration(text: str) -> Configuration:
     elif verb != "USE":
         name = "" if words.next is None else words.next.identifier.lower()
         words.index += 1
+        while scope != "VARIABLE" and words.take(".") and words.next is not None:
+            name += f".{words.next.identifier.lower()}"
+            words.index += 1
     has_operator = words.take_one("=", "TO") is not None
     return Configuration(text, verb, scope, name, has_operator, words.lexemes[words.index :], body_start)

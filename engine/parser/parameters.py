@@ -17,15 +17,15 @@ def parameters_in(piece: str, parameters: Parameters) -> Parameters:
     """Those of a statement's parameters that a piece of its numbered text uses; DuckDB takes no more than these."""
     if parameters is None:
         return None
-    used = _names(piece)
+    used = parameter_names(piece)
     if not used:
         return None
-    return {name: value for name, value in _named(parameters).items() if name in used}
+    return {name: value for name, value in named_parameters(parameters).items() if name in used}
 
 
 def check_parameters(text: str, parameters: Parameters) -> None:
     """Raise ProgrammingError unless the values given are those that the numbered text asks for."""
-    wanted, given = _names(text), set(_named(parameters))
+    wanted, given = parameter_names(text), set(named_parameters(parameters))
     if wanted - given:
         listed = ", ".join(f"${name}" for name in sorted(wanted - given))
         raise ProgrammingError(f"no value is given for the parameter {listed}", sqlstate="08P01")
@@ -46,13 +46,15 @@ def position_before_numbering(text: str, position: int) -> int:
     return position - shift
 
 
-def _names(text: str) -> set[str]:
+def parameter_names(text: str) -> set[str]:
+    """Return the names or numbers of the parameters in a text."""
     if "$" not in text and "?" not in text:  # Texts that are planned are long, and mostly without any.
         return set()
     return {lexeme.text[1:] for lexeme in scan(text) if lexeme.kind is Kind.PARAMETER}
 
 
-def _named(parameters: Parameters) -> Mapping[str, Any]:
+def named_parameters(parameters: Parameters) -> Mapping[str, Any]:
+    """Return the values by name or number."""
     if parameters is None:
         return {}
     if isinstance(parameters, Mapping):

@@ -104,7 +104,7 @@ def _options(lexemes: list[Lexeme], sql: str) -> tuple[str, str]:
     given = sql[lexemes[1].start : lexemes[-1].start] if len(lexemes) > 2 else "FORMAT csv"
     if "FORMAT" not in words and len(lexemes) > 2:
         given = f"FORMAT csv, {given}"
-    file_format = words[words.index("FORMAT") + 1].strip("'") if "FORMAT" in words else "CSV"
+    file_format = words[words.index("FORMAT") + 1].strip("'") if "FORMAT" in words[:-1] else "CSV"
     return (
         file_format,
         f"({given}{', HEADER true' if file_format == 'CSV' and 'HEADER' not in words else ''})",

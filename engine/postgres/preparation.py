@@ -70,6 +70,7 @@ _MAY_WRITE = re.compile(
 )
 _LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
 """Has the engine leave a list of literals to DuckDB's parser."""
+_NAMES_ROLE = re.compile(r"(?i)current_(?:user|role)|_privilege")
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 
 
@@ -112,7 +113,9 @@ class Prepared:
         if self.catalog is None:
             return True
         catalog = state.session.context.gateway.catalog
-        if not has_same_definitions(self.catalog, catalog) or self.session_state != _session_state(state):
+        if not has_same_definitions(self.catalog, catalog) or self.session_state != _session_state(
+            state, self.source
+        ):
             return False
         self.catalog = catalog
         return True
@@ -168,7 +171,7 @@ class Preparer(Generic[_P]):
         context = self._state.session.context
         context.in_duckdb = self.in_duckdb
         self._catch_up(sql)
-        catalog, session_state = context.gateway.catalog, _session_state(self._state)
+        catalog, session_state = context.gateway.catalog, _session_state(self._state, sql)
         path, resolution = context.search_path, self._state.session.resolution(sql, only_names=True)
         with nullcontext() if resolution is None else resolution.positions():
             text = sql if resolution is None else resolution.text
@@ -387,10 +390,11 @@ class Preparer(Generic[_P]):
         prepared.text = prepared.described.sql
 
 
-def _session_state(state: PostgresClient) -> tuple[object, ...]:
+def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
     """Returns what a translation depends on in the session. Temporary tables are not in the catalog."""
     context = state.session.context
-    return state.rounds_numeric, context.temporaries and context.gateway.names_epoch
+    role = context.client.role if context.client.role and _NAMES_ROLE.search(sql) else ""
+    return role, state.rounds_numeric, context.temporaries and context.gateway.names_epoch
 
 
 def is_silent(prepared: Prepared) -> bool:

@@ -97,6 +97,7 @@ class NodeSessions:
     def open_as_its_own(self, node: int, client: Client, timeout_s: float) -> NodeSession:
         """As `open`, but a session like those of the other node's own clients, who need not know the primary."""
         told = asdict(client)
+        del told["role"]  # It follows as a setting, since it can change.
         if client.identity == client.user.lower():
             del told["identity"]  # Nodes of earlier versions know no other one, nor this field.
         if not client.is_reader:

@@ -74,7 +74,7 @@ def connect(cluster):
 def deployed(layout, memory_limit):
     """One server, or two nodes with a group each; and the clause that places a table on these groups."""
     size, program = (1, alone) if layout == "server" else (2, node)
-    options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(4 // size)]
+    options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(4 // size), "--allow-files"]
     with (
         tempfile.TemporaryDirectory() as folder,
         Cluster(

@@ -21,7 +21,7 @@ from tests.proxy.postgresql import running_server
 from . import overload
 from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
-PARTS = ("throughput", "growth", "aging", "checkpoint", "overload")
+PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "overload")
 GOALS, GOAL_BESIDE_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
 """Of PostgreSQL's queries per second."""
 CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
@@ -96,6 +96,15 @@ class Events:
         with self.connect() as connection:
             sql = "SELECT sum(value) FROM duckraft.metrics WHERE name = 'duckraft_compaction_rows_total'"
             return connection.execute(sql).fetchone()[0]
+
+
+class PooledEvents(Events):
+    """A connection pool sets the tenant before each query, which leaves the filter to a policy."""
+
+    def _query(self, connection, sql, tenant):
+        connection.execute(f"SET app.tenant = {tenant}", prepare=False)
+        sql = sql.replace("tenant = %s AND ", "").replace("WHERE tenant = %s ", "")
+        return connection.execute(sql.format(START + self.age - _MONTH), prepare=True).fetchall()
 
 
 _DASHBOARDS = [(Events.ask, 0)] * CLIENTS
@@ -198,6 +207,26 @@ def _throughput(layout, ours, theirs, seconds):
         click.echo(f"  PostgreSQL: {other}")
 
 
+def _policy(layout, plain, seconds):
+    def connect_restricted():
+        connection = plain.connect()
+        connection.execute("SET ROLE dashboard")
+        return connection
+
+    plain.run(
+        "CREATE ROLE dashboard",
+        "GRANT SELECT ON event TO dashboard",
+        "CREATE POLICY own ON event USING (tenant = current_setting('app.tenant')::INTEGER)",
+        "ALTER TABLE event ENABLE ROW LEVEL SECURITY",
+    )
+    pooled = PooledEvents(connect_restricted, plain.rows, plain.tenants)
+    if pooled.answers() != plain.answers():
+        raise click.ClickException(f"{layout}: the policy gives other answers")
+    own, other = _side_by_side([pooled, plain], [], seconds)
+    click.echo(f"{layout}, SET and a policy: {own.rate / other.rate:.2f} of a WHERE (goal 0.8); {own}")
+    click.echo(f"  with a WHERE: {other}")
+
+
 def _growth(small, seconds):
     with _duckraft("server", 10 * small.rows, 10 * small.tenants) as large:
         before, after = _side_by_side([small, large], [], seconds)
@@ -256,6 +285,8 @@ def tenants_command(parts, layouts, rows, tenants, seconds):
             with _duckraft(layout, rows, tenants) as ours:
                 if theirs is not None:
                     _throughput(layout, ours, theirs, seconds)
+                if "policy" in parts:
+                    _policy(layout, ours, seconds)
                 if layout == "server" and "growth" in parts:
                     _growth(ours, seconds)
                 if layout == "server" and "aging" in parts:

@@ -13,6 +13,7 @@ _GROUP = "Users and privileges"
 _OPTIONS = (
     "[PASSWORD 'text'] [LOGIN | NOLOGIN] [SUPERUSER | NOSUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
     " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY {LOW | NORMAL | HIGH}]"
+    " [BYPASSRLS | NOBYPASSRLS] [INHERIT | NOINHERIT]"
 )
 _TABLE_RIGHTS = " | ".join(TableRight)
 _SYSTEM_RIGHTS = " | ".join(Right)
@@ -44,7 +45,7 @@ COMMANDS = (
         name="ALTER USER",
     ),
     Command(
-        "ALTER USER name {SET setting = value | RESET {setting | ALL}}",
+        "ALTER USER name {SET setting = value [LOCKED] | RESET {setting | ALL}}",
         "Set a user's session defaults. Users can change their own.",
         "ALTER USER ada SET dialect = 'postgresql'",
         _GROUP,
@@ -62,7 +63,8 @@ COMMANDS = (
         name="DROP USER",
     ),
     Command(
-        f"GRANT {{{_TABLE_RIGHTS} | ALL}} [, …] ON [TABLE] {{table [, …] | ALL TABLES IN SCHEMA schema}} TO role [, …]",
+        f"GRANT {{{_TABLE_RIGHTS} | ALL}} [(column [, …])] [, …]"
+        " ON [TABLE] {table [, …] | ALL TABLES IN SCHEMA schema} TO role [, …]",
         "Grant privileges on tables and views to roles or PUBLIC. For owners and superusers.",
         "GRANT SELECT, INSERT ON orders TO ada",
         _GROUP,

@@ -81,7 +81,7 @@ def _command(word: str, table: str, help_text: str) -> Command:
 
 _SPELT = {"slow_queries": "SLOW QUERIES"}
 """Lists whose names SHOW takes in another form."""
-_UNSHOWN = frozenset({"databases", "cluster_settings", "definitions", "sort_keys"})
+_UNSHOWN = frozenset({"databases", "cluster_settings", "definitions", "sort_keys", "policies"})
 """What SHOW calls otherwise: SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is short, and `.dump` prints definitions.
 `SHOW sort_keys` keeps describing a user's table of that name."""
 COMMANDS = (

@@ -25,7 +25,8 @@ def _users(gateway: Gateway) -> Sequence[Row]:
             role.valid_until,
             sorted(role.members_of),
             sorted(role.system),
-            [f"{name}={value}" for name, value in sorted(role.settings.items())],
+            [f"{name}={value}" for name, value in sorted(role.settings.items())]
+            + [f"{name}={value} LOCKED" for name, value in sorted(role.locked_settings.items())],
             role.statement_limit_ms,
             role.concurrency_limit,
             None if role.priority is None else role.priority.name.lower(),
@@ -53,6 +54,24 @@ def _grants(gateway: Gateway) -> Sequence[Row]:
         for (kind, schema, known), owner in sorted(access.owners.items())
     ]
     return on_system + on_objects + owned
+
+
+def _policies(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (
+            *table[1:],
+            security.is_enabled,
+            security.is_forced,
+            one.name,
+            one.command,
+            one.is_permissive,
+            list(one.roles),
+            one.using or None,
+            one.check or None,
+        )
+        for table, security in sorted(gateway.catalog.access.row_security.items())
+        for one in security.policies
+    ]
 
 
 def _audit(gateway: Gateway) -> Sequence[Row]:
@@ -101,12 +120,29 @@ TABLES = (
             Shown(
                 "object_kind",
                 "VARCHAR",
-                "`SYSTEM`, `RELATION` (table, view, sequence), `SCHEMA`, `MACRO`, `TYPE`",
+                "`SYSTEM`, `RELATION` (table, view, sequence), `COLUMN name`, `SCHEMA`, `MACRO`, `TYPE`",
             ),
             Shown("object_schema", "VARCHAR", "object; `NULL` for `SYSTEM`"),
             Shown("object_name", "VARCHAR", "object; `NULL` for `SYSTEM`"),
         ),
         _grants,
+    ),
+    SystemTable(
+        "policies",
+        "Row-level security policies.",
+        (
+            Shown("table_schema", "VARCHAR", "table"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("is_enabled", "BOOLEAN", "whether the table's policies apply"),
+            Shown("is_forced", "BOOLEAN", "whether they also apply to its owner"),
+            Shown("policy_name", "VARCHAR", "name"),
+            Shown("command", "VARCHAR", "`ALL`, `SELECT`, `INSERT`, `UPDATE` or `DELETE`"),
+            Shown("is_permissive", "BOOLEAN", "false if restrictive"),
+            Shown("roles", "VARCHAR[]", "roles, or `public`"),
+            Shown("using_condition", "VARCHAR", "condition on existing rows"),
+            Shown("check_condition", "VARCHAR", "condition on new rows"),
+        ),
+        _policies,
     ),
     SystemTable(
         "audit",

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from pathlib import Path
 
+from ...access.policies import RowSecurity
 from ...access.rights import TableRight
 from ...access.roles import PUBLIC, RELATION, Access, Object
 from ...catalog.model import Catalog
@@ -29,6 +30,8 @@ class Rights:
 
     owner: str = ""
     grants: Mapping[str, frozenset[TableRight]] = field(default_factory=dict)
+    has_row_security: bool = False
+    """A restored table keeps it without the policies, which may name what is gone. So it hides all rows."""
 
     @classmethod
     def on(cls, target: Object, access: Access) -> Rights:
@@ -38,12 +41,20 @@ class Rights:
             return name if name in ("", PUBLIC) else access.role(name).identity
 
         grants = {identity(name): rights for name, rights in access.grants.get(target, {}).items()}
-        return cls(identity(access.owners.get(target, "")), grants)
+        return cls(
+            identity(access.owners.get(target, "")),
+            grants,
+            access.row_security.get(target, RowSecurity()).is_enabled,
+        )
 
     def __and__(self, other: Rights) -> Rights:
         grants = {role: rights & other.grants.get(role, frozenset()) for role, rights in self.grants.items()}
         owner = self.owner if self.owner == other.owner else ""
-        return Rights(owner, {role: rights for role, rights in grants.items() if rights})
+        return Rights(
+            owner,
+            {role: rights for role, rights in grants.items() if rights},
+            self.has_row_security or other.has_row_security,
+        )
 
     def given(self, target: Object, access: Access) -> Access:
         """With just these on an object, as far as their roles are there."""
@@ -51,7 +62,7 @@ class Rights:
         changed = access.without_objects([target]).with_owner(target, names.get(self.owner, ""))
         for identity, rights in self.grants.items():
             changed = changed.with_grant(target, names[identity], rights) if identity in names else changed
-        return changed
+        return changed.with_row_security(target, RowSecurity(is_enabled=self.has_row_security))
 
 
 class Fate:

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...access.rights import TableRight
-from ...access.roles import RELATION
+from ...access.roles import RELATION, Access
 from ...catalog.model import Catalog
 from ...catalog.uncommitted import Key
-from ...errors import ProgrammingError
+from ...errors import NotSupportedError, ProgrammingError
 from ...executor.privileges.refusals import denied_on
 from ...gateway.gateway import Gateway
 from ...gateway.services.sessions import Client
@@ -37,6 +37,7 @@ class Subscriber:
                     self._check_in(role, key, then)
             elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
                 raise denied_on(key, TableRight.SELECT)
+            _check_sees_all_rows(self.gateway.access.rules, role, key)
 
     def check_past(self, then: Catalog) -> None:
         """By the grants of a catalog of the past, or of the one before what is uncommitted in it."""
@@ -50,16 +51,23 @@ class Subscriber:
 
     def _role(self) -> str | None:
         """None for a client that may read everything."""
-        control = self.gateway.access
-        if control.may_everything(self.client) or not control.has_users:
-            return None
-        return control.check_same(self.client).name
+        role = self.gateway.access.restricted_role(self.client)
+        return None if role is None else role.name
 
     def _check_in(self, role: str, key: Key, then: Catalog) -> None:
         rules = then.access.with_roles_of(self.gateway.access.rules)
+        _check_sees_all_rows(rules, role, key)
         if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
             raise ProgrammingError(
                 f"permission denied for table {'.'.join(key)} as of that position",
                 sqlstate="42501",
                 hint="Start after the GRANT, for example with SUBSCRIBE TO … WITH SNAPSHOT.",
             )
+
+
+def _check_sees_all_rows(rules: Access, role: str, key: Key) -> None:
+    if rules.is_subject(role, (RELATION, *key)):
+        raise NotSupportedError(
+            f'SUBSCRIBE is not supported with row-level security on "{key[1]}"',
+            hint="Use a role with BYPASSRLS.",
+        )

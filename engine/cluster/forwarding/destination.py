@@ -80,7 +80,9 @@ DEFINITIONS = DDL | {StatementKind.ACCESS}
 
 _ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
 _LISTS_OF_PRIMARY = frozenset({"archive", "standby", "subscriptions", "jobs"})
-_LISTS_OF_CATALOG = frozenset({"tables", "shards", "columns", "statistics", "users", "roles", "grants"})
+_LISTS_OF_CATALOG = frozenset(
+    {"tables", "shards", "columns", "statistics", "users", "roles", "grants", "policies"}
+)
 """System tables that tell what nodes share; the others tell of nodes, most of all when these have lost each other."""
 
 _OF_CATALOGS = re.compile(r"\bduckraft_pg\b")

@@ -29,6 +29,7 @@ from ...executor.dml.uploaded_rows import handed_in
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
 from ...executor.remote.session import primary_changed
+from ...executor.row_security.enforcement import secure
 from ...gateway.participants.markers import HANDOVER, REQUEST
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
@@ -286,7 +287,10 @@ def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: 
         return None
     permission.admit(context, statement)  # The primary sees no more than that there are rows.
     fill_system_tables(context.gateway, fed.query)
-    rows = Source(HANDED_IN, reading_own(fed.query), fed.query_parameters)
+    query, values = fed.query, fed.query_parameters
+    if not context.is_secured and (secured := secure(context, Statement(query), values)) is not None:
+        query, values = secured.statement.text, secured.parameters
+    rows = Source(HANDED_IN, reading_own(query), values)
     rest = statement.in_words(collated_rest(context, statement, fed))
     result = _run_there(context, cluster, rest, fed.rest_parameters, [rows])
     if is_file:

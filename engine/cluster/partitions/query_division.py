@@ -18,6 +18,7 @@ from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
+from ...executor.row_security.enforcement import secure
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
@@ -145,6 +146,8 @@ def _sees_more(context: Context, sql: str) -> str | None:
 def _attempt(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
+    if secure(context, statement, parameters) is not None:
+        return "row-level security applies to it"
     catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
     if (why := _sees_more(context, viewed.text)) is not None:
         return why

@@ -6,14 +6,14 @@ MANAGE USERS gives no right on the system that it does not have, and changes no 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from itertools import product
 from typing import Any
 
 from ...access.login import check_exposure
 from ...access.rights import Right
-from ...access.roles import BACKUP_ROLE, NO_USER, RELATION, Access, Object, Role
+from ...access.roles import BACKUP_ROLE, NO_USER, PUBLIC, RELATION, Access, Object, Role, column_of
 from ...access.statements import (
     AccessStatement,
     AlterRole,
@@ -73,17 +73,15 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     if not is_of_objects:
         control = control.of_roles
     everything = control.may_everything(context.client)
-    who = None if everything else context.client.user
+    who = None if everything else context.client.current_user
 
     def changed(access: Access) -> Access:
-        if who is not None and control.has_users:
-            control.check_same(context.client)  # Whoever it was may be gone since the statement began.
+        control.restricted_role(context.client)  # Whoever it was may be gone since the statement began.
         after = _Change(context.gateway.catalog, access, who).after(context, change)
         _check_built_in(access, after)
         if who is not None and (option := after.raised_allowance(access, context.client.identity)):
             raise _denied(f"a role cannot raise its own {option}")
-        if after.has_quotas and not access.has_quotas:
-            check_upgraded(context.gateway, "limit or prioritize", "roles")
+        _check_format(context, access, after)
         if access.has_users and context.gateway.server is not None:
             addresses = [listener.address for listener in context.gateway.server.listeners()]
             check_exposure(map(_host, addresses), after.has_users, told=False)
@@ -93,21 +91,36 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     change = _with_verifier(change)
     if isinstance(change, SetForRole) and change.setting is not None and change.value is not None:
         change = replace(change, value=_checked(context, change.setting, change.value))
-    if not is_of_objects:
-        control.change(changed)
-    elif in_transaction:
-        changed(control.rules)  # Who may not, does not keep other DDL waiting either.
-        with changing_definitions(context, statement):
-            control.change(changed)
+    if is_of_objects:
+        change_privileges(context, statement, changed)
     else:
-        with all_committed(context):  # Else another's ROLLBACK would undo this, too.
-            control.change(changed)
+        control.change(changed)
     verb = statement.verb
     if isinstance(change, ChangeOwner):
         return Result((), f"ALTER {change.kind}")
     if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):
         return Result((), "ALTER DEFAULT PRIVILEGES")
     return Result((), verb if verb in ("GRANT", "REVOKE") else f"{verb} ROLE")
+
+
+def change_privileges(context: Context, statement: Statement, change: Callable[[Access], Access]) -> None:
+    """Change grants, owners or policies, as a part of the session's transaction. Raises errors.Error."""
+    control, is_alone = context.gateway.access, context.connections.transactions.explicit is None
+
+    def checked(access: Access) -> Access:
+        _check_format(context, access, after := change(access))
+        return after
+
+    if not is_alone:
+        checked(control.rules)  # Who may not, does not keep other DDL waiting either.
+    # Alone, it waits for uncommitted DDL, whose ROLLBACK would undo it too.
+    with all_committed(context) if is_alone else changing_definitions(context, statement):
+        control.change(checked)
+
+
+def _check_format(context: Context, before: Access, after: Access) -> None:
+    if after.needs_newest_format and not before.needs_newest_format:
+        check_upgraded(context.gateway, "use", "policies, column privileges or this role option")
 
 
 def _check_built_in(before: Access, after: Access) -> None:
@@ -138,6 +151,8 @@ def _checked(context: Context, name: str, value: str) -> str:
     """The value of a setting as a role keeps it. Raises ProgrammingError."""
     if name in SESSION_SETTINGS and not SESSION_SETTINGS[name].is_global:
         return SESSION_SETTINGS[name].checked(value)
+    if "." in name:
+        return value
     if name == "timezone":
         with context.connections.reader(None) as connection:
             zones = duck.rows(
@@ -185,8 +200,12 @@ class _Change:
             case AlterRole(new_name=str(new_name)):
                 return self._rename(statement.name, new_name)
             case AlterRole():
+                if context.client.role:  # A member must not be able to take over the role's login.
+                    self._check_manages()
                 return self._alter(statement)
             case SetForRole():
+                if context.client.role:
+                    self._check_manages()
                 return self._set(statement)
             case DropRoles():
                 return self._drop(statement, context.client.user)
@@ -198,7 +217,7 @@ class _Change:
             case GrantOnTables():
                 return self._grant_tables(context, statement)
             case GrantOnNew():
-                return self._grant_new(statement, context.client.user or NO_USER)
+                return self._grant_new(statement, context.client.current_user or NO_USER)
             case GrantOfAll():
                 self.access.check_grantees(statement.roles)
                 return self.access
@@ -233,16 +252,22 @@ class _Change:
         return self.access.with_role(_role_with(role, statement.changes))
 
     def _set(self, statement: SetForRole) -> Access:
-        if self.who is None or self.who.lower() != statement.name.lower():
+        is_self = self.who is not None and self.who.lower() == statement.name.lower()
+        if not is_self:
             self._check_manages()
         role = self.access.role(statement.name)
         self._check_rules(role)
-        settings = {
-            name: value for name, value in role.settings.items() if statement.setting not in (None, name)
-        }
+        settings, locked = (
+            {name: value for name, value in some.items() if statement.setting not in (None, name)}
+            for some in (role.settings, role.locked_settings)
+        )
         if statement.setting is not None and statement.value is not None:
-            settings[statement.setting] = statement.value
-        return self.access.with_role(replace(role, settings=settings))
+            (locked if statement.is_locked else settings)[statement.setting] = statement.value
+        if any("." not in name for name in locked):
+            raise NotSupportedError("only custom settings such as app.tenant can be locked")
+        if is_self and locked != role.locked_settings:
+            raise _denied("a role cannot change its own locked settings")
+        return self.access.with_role(replace(role, settings=settings, locked_settings=locked))
 
     def _rename(self, name: str, new_name: str) -> Access:
         self._check_manages()
@@ -270,7 +295,7 @@ class _Change:
                 continue
             role = changed.role(name)
             self._check_rules(role)
-            if role.name == user.lower():
+            if role.name in (user.lower(), self.who):
                 raise ProgrammingError("current user cannot be dropped", sqlstate="55006")
             changed = changed.without_role(name)
         return changed
@@ -313,9 +338,25 @@ class _Change:
                     "Only the owner or a superuser can grant privileges on it.",
                 )
             for name in statement.roles:
-                step = changed.with_grant if statement.gives else changed.without_grant
-                changed = step(target, name, statement.rights)
+                step = Access.with_grant if statement.gives else Access.without_grant
+                # As in PostgreSQL, revoking a privilege on a table also revokes it on each column.
+                for one in [target] if statement.gives else [target, *changed.columns_of(target)]:
+                    changed = step(changed, one, name, statement.rights)
+                for right, column in statement.columns:
+                    changed = step(changed, self._column(target, column), name, [right])
         return changed
+
+    def _column(self, target: Object, name: str) -> Object:
+        if (table := self.catalog.listed_table(*target[1:])) is None:
+            raise NotSupportedError(
+                "column privileges are only supported for tables",
+                hint="Create a view with these columns instead.",
+            )
+        if name.lower() not in (column.name.lower() for column in table.columns):
+            raise ProgrammingError(
+                f'column "{name}" of relation "{table.name}" does not exist', sqlstate="42703"
+            )
+        return column_of(target, name)
 
     def _grant_new(self, statement: GrantOnNew, user: str) -> Access:
         makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
@@ -372,18 +413,17 @@ class _Change:
         """Refuse what would let a role get rights that it does not have, by way of a role that has more."""
         if self.who is None or role.name == self.who.lower():
             return
-        of_super = any(map(self.access.is_superuser, self.access.acting_as(role.name)))
-        more = [
-            right
-            for right in Right
-            if self.access.may(role.name, right) and not self.access.may(self.who, right)
-        ]
+        groups = [self.access.role(name) for name in self.access.memberships(role.name) - {PUBLIC}]
+        of_super = any(one.superuser or one.bypasses_policies for one in groups)
+        more = [right for one in groups for right in one.system if not self.access.may(self.who, right)]
         if of_super or more:
             raise _denied(f'role "{role.name}" has privileges that role "{self.who}" does not have')
 
     def _check_gives(self, changes: Mapping[str, Any]) -> None:
         if self.who is not None and changes.get("superuser"):
             raise _denied("must be superuser to create superusers")
+        if self.who is not None and changes.get("bypasses_policies"):
+            raise _denied("must be superuser to grant BYPASSRLS")
 
 
 def _role_with(role: Role, changes: Mapping[str, Any]) -> Role:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...executor.dml.volatility import unsteady_call
+from ...executor.privileges.permission import may_have_policies
 from ...lazy import dataclass
 from ...parser.determinism import GENERATORS
 from ...parser.lexer import significant
@@ -40,6 +41,8 @@ def is_repeatable(context: Context, sql: str, since: Moment) -> bool:
     gateway = context.gateway
     if context.has_own_macros or gateway.has_foreign_functions:
         return False  # Temporary views count among its macros: the catalog has no text of either.
+    if context.security.values or may_have_policies(context):
+        return False
     tables = _tables_read(context, sql)
     if tables is None:
         return False

@@ -56,9 +56,9 @@ def head_of(lexemes: list[Lexeme]) -> Head:
         is_body = at > 0 and "SELECT" not in words[:at] and "FROM" not in words[:at]
         inner = head_of(lexemes[at:]) if is_body else Head()
         return replace(inner, rest=inner.rest + at * is_body)
-    if first in _DEFINING:
+    if first in _DEFINING and second != "POLICY":
         return _of_definition(lexemes, words)
-    if first in ("GRANT", "REVOKE"):
+    if first in ("GRANT", "REVOKE") or first in _DEFINING:
         at = words.index("ON") + 1 if "ON" in words else len(words)
         sort = Sort.SEQUENCE if words[at : at + 1] == ["SEQUENCE"] else Sort.RELATION
         at += words[at : at + 1] in (["TABLE"], ["SEQUENCE"])

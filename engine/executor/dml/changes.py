@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import fill_system_tables
 from ...errors import NotSupportedError
+from ...gateway.columns import insertable_columns
 from ...gateway.participants.markers import LOCKED, is_coordinator
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
@@ -138,10 +139,13 @@ def _run(
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
         for target in targets:
             derived_tables.check_write(context, target.table, sql)
+            context.security.prepare_for(
+                " ".join(one.default or "" for one in insertable_columns(gateway, target.table))
+            )
         targets = narrowed(context, statement, parameters, targets)
         if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
-        if may_batch:
+        if may_batch and not connections.row_guards:
             targets = as_batch(context, statement, targets)
         context.execution.shards = {
             shard for target in targets if not target.table.is_distributed for shard in target.shards
@@ -197,7 +201,9 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
     """Keep what a change reads besides the rows that it writes as it is, to the end of the transaction."""
     from ...gateway.connections.reach import reached
 
-    if targets and all(target.keys is not None for target in targets):
+    if guards := context.connections.row_guards:
+        sql = " ".join([sql, *(one.text for one in guards.values())])
+    elif targets and all(target.keys is not None for target in targets):
         return  # Such a change reads nothing else.
     catalog = context.gateway.catalog
     context.connections.transactions.lock_read(

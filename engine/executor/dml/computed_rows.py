@@ -33,6 +33,7 @@ from .bare_names import with_qualifiers
 from .identity import SEEN, Identity, identity_of, old_name
 from .job import no_shard
 from .name_capture import with_whole_rows
+from .policy_checks import PolicyChecks, policy_checks
 from .staged_change import (
     PLACE,
     STEP,
@@ -86,6 +87,12 @@ class Target:
     parts: ChangeParts
     qualifiers: Mapping[int, str] = field(default_factory=dict)
     keeps_old: bool = False
+    policies: PolicyChecks | None = None
+
+    def rows_sql(self) -> str:
+        """Return a query for the numbered rows that the statement may see."""
+        rows = self.participant.numbered(self.table, self.shards)
+        return rows if self.policies is None else self.policies.visible(rows, self.parts.verb)
 
     @property
     def columns(self) -> tuple[Insertable, ...]:
@@ -95,7 +102,8 @@ class Target:
     @property
     def text_beside(self) -> str:
         """The statement's text without the name of the table that it changes."""
-        return f"{self.text[: self.parts.target_start]} {self.text[self.parts.target_end :]}"
+        conditions = "" if self.policies is None else f"\n{self.policies.guard.text}"
+        return f"{self.text[: self.parts.target_start]} {self.text[self.parts.target_end :]}{conditions}"
 
     def own(self, piece: Piece) -> list[Piece]:
         """The user's piece, in which the target goes by its alias alone, and bare names by what they mean."""
@@ -132,9 +140,20 @@ def target_of(
     alias = parts.alias or table.name
     parts = with_whole_rows(parts, alias, [column.name for column in table.columns])
     participant = participant_of(gateway, connections, table)
-    keeps_old = connections.transactions.keys.on_staged is not None
+    policies = policy_checks(gateway, connections, table)
+    keeps_old = connections.transactions.keys.on_staged is not None or policies is not None
     target = Target(
-        table, alias, tuple(shards) or (0,), described, identity, participant, text, parts, {}, keeps_old
+        table,
+        alias,
+        tuple(shards) or (0,),
+        described,
+        identity,
+        participant,
+        text,
+        parts,
+        {},
+        keeps_old,
+        policies,
     )
     _check_no_row_numbers(target)
     _judge(connections, target, parameters)
@@ -173,7 +192,7 @@ def change_rows(
     computed = step_of(target, 0, clause.action, values)
     parts = target.parts
     distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source else ""
-    numbered = target.participant.numbered(target.table, target.shards)
+    numbered = target.rows_sql()
     rows: list[Piece] = [
         parts.prefix,
         Piece(f"SELECT {distinct}{row_columns(target, '0')}", None),
@@ -213,6 +232,8 @@ def carry(
                 severity="WARNING",
             )
         )
+    if target.policies is not None:
+        target.policies.check_staged([one.step for one in computed], stage, target.parts.verb)
     ways = ways_of(connections.gateway, stage)
     if any(place is None for _, _, place in ways):
         raise _not_placed(connections.gateway, target, computed, stage)

@@ -31,6 +31,7 @@ from ...types import Parameters, quote_identifier
 from .duplicate_keys import repeated_rows, tell_repeated
 from .keys.conflicts import keep_first
 from .merge import run_merge
+from .policy_checks import policy_checks
 from .replayability import own_names, unsteady_defaults
 from .returning_order import in_order, without_mark
 
@@ -75,7 +76,7 @@ def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unstea
     named = {name.lower() for name in parts.columns}
     if all(name.lower() in named for name in unsteady):
         return parts
-    return as_update(parts, (), _unique_columns(gateway, table))
+    return as_update(parts, (), unique_columns(gateway, table))
 
 
 def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
@@ -113,12 +114,14 @@ def run_conflict(
 
     rows: a temporary table with the rows to insert, whole. kept: the key of the conflict, if duckraft keeps it.
     """
-    target = kept or key_of(gateway, table, conflict.target or _unique_columns(gateway, table))
+    target = kept or key_of(gateway, table, conflict.target or unique_columns(gateway, table))
     mark = f"system.main.hash({', '.join(target.parts)})"
     if conflict.returning:
         conflict = replace(conflict, returning=f"{conflict.returning}, {mark}")
     with at_position(None):
         keep_first(connections.gateway, [target], rows)
+        if (policies := policy_checks(gateway, connections, table)) is not None:
+            policies.check_conflicts(rows, target.texts, has_condition=conflict.condition is not None)
         on = same_key(table, parts.alias or table.name, target.parts, target.condition, target.exactly)
         names = [quote_identifier(one.column.name) for one in columns]
         resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)
@@ -153,7 +156,7 @@ def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tupl
     return constraints[0] if len(constraints) == 1 else ()
 
 
-def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
+def unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
     """The columns of the table's one unique constraint. Raises ProgrammingError if it has none or several."""
     found = _unique_constraints(gateway, table)
     if len(found) != 1:

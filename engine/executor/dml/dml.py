@@ -184,6 +184,7 @@ def _change(
     if (
         planned.across is None
         and not is_staged
+        and table.key not in connections.row_guards
         and participant.can_evaluate(sql)
         and not _reads_changed_reference(connections, planned)
     ):

@@ -48,6 +48,7 @@ from .conflict import (
     named_replacement,
     run_conflict,
     told_by,
+    unique_columns,
 )
 from .duplicate_keys import tell_repeated
 from .given_rows import STAGING, cast_query, given_columns, staging, with_names
@@ -55,6 +56,7 @@ from .job import Load
 from .keys.conflicts import keep_first, kept_conflict, without_conflicts
 from .load import load
 from .pinned_keys import PinnedRows
+from .policy_checks import policy_checks
 from .replayability import may_run_on_one_shard, unsteady_defaults
 from .round_robin import MOST_ROWS, DealtRows, Turns
 from .write_target import WriteTarget
@@ -105,7 +107,7 @@ def _insert(
     shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
     if shard is None and not is_batch:
         shard = values_shard(gateway, table, parts, sql, parameters)
-    is_staged = connections.transactions.keys.on_staged is not None
+    is_staged = connections.transactions.keys.on_staged is not None or table.key in connections.row_guards
     participant = participant_of(gateway, connections, table)
     if shard is not None and not must_differ and not is_staged and participant.can_evaluate(sql):
         shards = [table.placements.index(shard)]
@@ -146,25 +148,24 @@ def _load(
             # DuckDB checks names, types and the number of columns before a row moves.
             check(connection, target, parameters)
             parts = with_names(connection, parts, parameters)
-        kept = kept_conflict(gateway, table, parts)
-        if kept and parts.verb == "INSERT OR REPLACE INTO":
-            parts = as_update(parts, columns, kept[0].columns)
-        is_needed = (bool(kept) and not parts.ignores) or not participant.can_evaluate(parts.on_conflict)
-        conflict = computed_conflict(gateway, table, parts, is_needed=is_staged or is_needed)
+        kept, policies = kept_conflict(gateway, table, parts), policy_checks(gateway, connections, table)
+        if (kept or policies) and parts.verb == "INSERT OR REPLACE INTO":
+            parts = as_update(parts, columns, kept[0].columns if kept else unique_columns(gateway, table))
+        is_needed = bool(kept or policies) and parts.resolves and not parts.ignores
+        is_needed = is_needed or is_staged or not participant.can_evaluate(parts.on_conflict)
+        conflict = computed_conflict(gateway, table, parts, is_needed=is_needed)
         invariant(not (is_batch and (kept or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
-        is_staged = parts.is_values or must_differ or conflict is not None or bool(kept)
+        is_staged = parts.is_values or must_differ or conflict is not None or bool(kept or policies)
         if is_staged:
             execute(connection, target, parameters)
+        if policies is not None:
+            policies.check_inserted(rows)
         if kept and parts.ignores:
             parts = without_conflicts(connections, participant, kept, parts, rows)
         elif kept:
-            tell_repeated(
-                connections,
-                table,
-                kept[0].parts if not all(kept[0].columns) else kept[0].columns,
-                keep_first(connection, kept, rows),
-            )
+            key = kept[0].columns if all(kept[0].columns) else kept[0].parts
+            tell_repeated(connections, table, key, keep_first(connection, kept, rows))
         elif must_differ or (conflict is not None and parts.updates_several):
             check_repeated(connections, gateway, table, parts, rows)
         if conflict is not None:

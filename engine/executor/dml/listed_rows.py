@@ -11,6 +11,7 @@ from functools import partial
 from ...gateway.results.result import Result
 from ...parser.value_rows import LONG, Listed, insert_head
 from ..context import Context
+from ..privileges.permission import may_have_policies
 from .insert_batches import target_of
 from .uploaded_rows import handed_in
 
@@ -35,7 +36,7 @@ def run_listed(
     check(f"{head}({', '.join(['NULL'] * len(given))})")
     from .point.execution import run_point  # Late: it needs sqlglot.
 
-    if (result := run_point(context, sql, None)) is not None:
+    if not may_have_policies(context) and (result := run_point(context, sql, None)) is not None:
         return result
     text = target.from_texts(_text(f"c{at}", listed, column.type) for at, column in enumerate(given))
     rows = target.text_rows(zip(*some, strict=True) for some in listed.rows(_BATCH_ROWS))

@@ -114,7 +114,7 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
         (False, True): "LEFT",
         (False, False): "INNER",
     }[(Match.BY_TARGET in matches, Match.BY_SOURCE in matches)]
-    rows = target.participant.numbered(target.table, target.shards)
+    rows = target.rows_sql()
     pieces = [
         Piece(f" FROM ({rows}) AS {quote_identifier(target.alias)} {side} JOIN (", None),
         _given(parts.source),

@@ -33,6 +33,7 @@ from ..used_tables import uses_of
 from .copy_from import as_insert
 from .events import Event, events_of, is_returned_here
 from .keys.enforcement import working
+from .policy_checks import unguarded
 from .returning import exactly, wants_exact
 from .row_triggers import for_all_rows
 from .steps import Step, empty_like, into, one_transaction, passed_table
@@ -217,7 +218,7 @@ class _Steps:
                 continue
             inner = replace(self, chain=(*self.chain, trigger))
             try:
-                with at_position(None):
+                with at_position(None), unguarded(self.context.connections):
                     check_may_fire(self.context, trigger)
                     body = inner.without_changes(self._body(trigger, old, new), None)
                     inner.change(Statement(body), None).close()

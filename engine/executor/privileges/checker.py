@@ -15,7 +15,7 @@ from ...parser.mentions import calls_in_definition
 from ...parser.statement import Statement
 from ...storage import duck
 from .object_checks import Judge
-from .uses import Name, unreadable, uses_of_expressions, uses_of_query
+from .uses import Name, Trace, unreadable, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -32,7 +32,8 @@ class Checker:
         context: Context,
         connection: duck.Connection,
         principal: Principal,
-        check_statement: Callable[[Context, Principal, Statement], object],
+        check_statement: Callable[[Context, Principal, Statement, Trace], object],
+        trace: Trace | None,
     ) -> None:
         from ...admin.commands.show import OF_BACKUPS, RIGHTS
 
@@ -51,12 +52,13 @@ class Checker:
                 else RIGHTS.get(name, Right.MONITOR)
             ),
             context.temporaries,
-            self._view_texts,
+            lambda name: temporary_view_texts(context, name),
+            trace=trace,
         )
 
     def inner(self, sql: str) -> None:
         """Check a statement inside of another."""
-        self._check_statement(self.context, self.principal, Statement(sql))
+        self._check_statement(self.context, self.principal, Statement(sql), self.judge.trace)
 
     def query(self, sql: str) -> None:
         """Check a query."""
@@ -74,13 +76,15 @@ class Checker:
         for name, constant in calls:
             self.judge.check_word(name, constant)
 
-    def _view_texts(self, name: str) -> list[str]:
-        rows = duck.rows(
-            self.context.connections.gateway,
-            "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
-        )
-        # DuckDB's `lower` folds other letters than Python's: what is not found would not be looked into.
-        return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
+
+def temporary_view_texts(context: Context, name: str) -> list[str]:
+    """Return the definitions of the session's temporary views that a name may mean."""
+    rows = duck.rows(
+        context.connections.gateway,
+        "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
+    )
+    # DuckDB's `lower` folds other letters than Python's: what is not found would not be looked into.
+    return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
 
 
 def in_database(name: Name) -> Name:

@@ -13,7 +13,7 @@ from ...storage import duck
 from . import ddl, queries_and_dml, settings, triggers
 from .checker import Checker
 from .refusals import denied
-from .uses import unreadable
+from .uses import Trace, unreadable
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -69,8 +69,10 @@ _LASTING = frozenset(
 """Kinds whose answers depend on the text and the catalog alone."""
 
 
-def check_statement(context: Context, principal: Principal, statement: Statement) -> bool:
-    """Raise ProgrammingError unless a principal may run a statement.
+def check_statement(
+    context: Context, principal: Principal, statement: Statement, trace: Trace | None
+) -> bool:
+    """Raise ProgrammingError unless a principal may run a statement. trace: collects what it uses.
 
     Returns whether the answer holds for every session and every statement of its shape.
     """
@@ -86,7 +88,7 @@ def check_statement(context: Context, principal: Principal, statement: Statement
     with context.gateway.asking(about_rows=False) as connection:
         if statement.kind not in _LASTING:
             _check_is_one(connection, statement.text)
-        checker = Checker(context, connection, principal, check_statement)
+        checker = Checker(context, connection, principal, check_statement, trace)
         check(checker, statement)
     if checker.judge.lends_files:
         context.may_read_files = True

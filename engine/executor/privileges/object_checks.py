@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...access.builtin import (
@@ -34,11 +35,13 @@ from ...parser.bodies import view_body
 from ...parser.lexer import significant
 from ...parser.names import folded as folded_name
 from ...parser.names import name_at
+from ...sharding import DirectoryStrategy, RangeStrategy
 from ...storage import duck
 from ...storage.rows import HANDED_IN
 from ...types import quote_identifier
+from .columns import ColumnSearch
 from .refusals import denied, denied_on, missing
-from .uses import Call, Name, Uses, unreadable, uses_of_expressions, uses_of_query
+from .uses import Call, Name, Trace, Uses, unreadable, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -51,6 +54,9 @@ _OF_SESSIONS = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
 """How relations begin that tell what others do: PostgreSQL's, and those of ours that these are filled from."""
 _STANDARD_PLACES = [[schema] for schema in _STANDARD]
 _OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
+_OF_POLICIES = frozenset({TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE})
+_WITH_VALUES = frozenset({"statistics", "advice", "shard_load", "storage_info", "pragma_storage_info"})
+_WITH_BOUNDS = (RangeStrategy, DirectoryStrategy)
 _PLAIN = re.compile(r"\w+")
 _FILE_TYPES = frozenset(
     {"csv", "tsv", "json", "jsonl", "ndjson", "parquet", "db", "duckdb", "gz", "zst"}
@@ -82,7 +88,9 @@ class Judge:
         view_texts: Callable[[str], Sequence[str]] = lambda _: (),
         *,
         lends: bool = False,
+        trace: Trace | None = None,
     ) -> None:
+        self.trace = trace or Trace(principal.name)
         self._gateway = gateway
         self._connection = connection
         self._native = native
@@ -107,13 +115,26 @@ class Judge:
             (uses.deletes, TableRight.DELETE),
         ):
             for name in sorted(names):
-                self.check_relation(name, right)
+                self.check_relation(name, right, uses)
+        self.trace.inspected.update(filter(None, (self.target(RELATION, name) for name in uses.inspected)))
+        self._note_names(uses)
         for shown in uses.shown:
             self._check_shown(shown)
         for call in uses.calls:
             self._check_call(call)
         if self._lends:
             self._note_files(uses)
+
+    def check_as(self, role: str, uses: Uses) -> None:
+        """Check the inside of a view that runs as a role, or for an empty name as the superusers."""
+        if self._has_all(role):
+            self._check_lent(uses)
+        else:
+            self._judge_of(role).check(uses)
+
+    def _note_names(self, uses: Uses) -> None:
+        self.trace.functions.update(call.name[-1].lower() for call in uses.calls)
+        self.trace.ctes.update(map(str.lower, uses.ctes))
 
     def check_lasting(self, uses: Uses) -> None:
         """As `check`, for a definition: it lasts when a table is gone that has a name like a file's."""
@@ -173,8 +194,8 @@ class Judge:
             self.require(Right.READ_FILES)
             self.require(Right.WRITE_FILES)
 
-    def check_relation(self, name: Name, right: TableRight) -> None:
-        """Raise ProgrammingError unless the principal has a right on what a name means."""
+    def check_relation(self, name: Name, right: TableRight, uses: Uses | None = None) -> None:
+        """Raise ProgrammingError unless the principal has a right on a relation, or on the columns that are used."""
         if _may_become_file(name) and not self._has_relation(name):
             self._check_outside(name, right)
             return
@@ -196,12 +217,54 @@ class Judge:
             target = (RELATION, folded[0] if len(folded) == 2 else "main", name[-1].lower())
             if target in self._gateway.catalog.objects():
                 if not self._principal.may_on(target, right):
-                    raise denied_on(name, right)
+                    self._check_columns(name, target, right, uses)
+                self.trace.relations.add((self._principal.name, target, right))
+                if right in _OF_POLICIES and self._gateway.catalog.access.is_subject(
+                    self._principal.name, target
+                ):
+                    self.trace.protected.add(target)
                 self._check_view(target)
                 return
         if len(name) == 1 and _PLAIN.fullmatch(name[0]):
             raise missing(name)
         self._check_outside(name, right)
+
+    def _check_columns(self, name: Name, target: Object, right: TableRight, uses: Uses | None) -> None:
+        catalog, error = self._gateway.catalog, denied_on(name, right)
+        granted, table = (
+            catalog.access.granted_columns(self._principal.name, target, right),
+            catalog.listed_table(*target[1:]),
+        )
+        if not granted or table is None or uses is None or not uses.trees:
+            raise error
+        others = {column.name.lower() for column in table.columns} - granted
+        if right is TableRight.SELECT:
+            search = ColumnSearch(
+                target[2],
+                others | {"rowid"},
+                granted,
+                lambda macro: (one.trees for one, _ in self._macros(macro)),
+            )
+            is_denied = search.finds(uses.trees)
+        else:
+            is_denied = any((name, right, column) in uses.assigned for column in (*others, None))
+        if others and is_denied:
+            error.detail = f"The role has {right} only on these columns: {', '.join(sorted(granted))}."
+            raise error
+
+    def check_shows_no_values(self, name: str) -> None:
+        """Refuse statistics that contain values to a role from which some rows or columns are hidden."""
+        catalog = self._gateway.catalog
+        restricted = catalog.access.restricted_tables(self._principal.name)
+        tables = filter(None, (catalog.listed_table(*one[1:]) for one in restricted))
+        has_bounds = name in ("tables", "shards", "definitions") and any(
+            isinstance(one.strategy, _WITH_BOUNDS) for one in tables
+        )
+        if has_bounds or (restricted and name.removeprefix("all_") in _WITH_VALUES):
+            raise denied(
+                f"permission denied for {name}, which could show values that are hidden from this role",
+                hint="Use a role that has BYPASSRLS and no column privileges. information_schema lists the tables.",
+            )
 
     def _has_relation(self, name: Name) -> bool:
         """Whether DuckDB finds a relation of this name for the session: otherwise it looks for a file."""
@@ -230,6 +293,7 @@ class Judge:
         is_native = last in self._native.relations
         if qualifiers == ["duckraft"]:
             self._only_read(right)
+            self.check_shows_no_values(last)
             needed = self._monitored(last)
             if needed is not None:
                 self.require(needed)
@@ -264,7 +328,7 @@ class Judge:
         view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
         if view is None or not self._first("view", target):
             return
-        owner = catalog.access.owners.get(target, "")
+        owner = catalog.access.reader_of(target, self.trace.role)
         uses = self.uses_of_view(view.schema, view.sql)
         if self._has_all(owner):
             self._check_lent(uses)
@@ -272,7 +336,8 @@ class Judge:
         try:
             self._judge_of(owner).check(uses)
         except ProgrammingError as error:
-            error.detail = f'View "{view.name}" runs with the privileges of its owner, "{owner}".'
+            whose = "its owner" if owner == catalog.access.owners.get(target) else "its caller"
+            error.detail = f'View "{view.name}" runs with the privileges of {whose}, "{owner}".'
             raise
 
     def uses_of_view(self, schema: str, sql: str) -> Uses:
@@ -289,14 +354,16 @@ class Judge:
     def _check_lent(self, uses: Uses) -> None:
         """Inside a superuser's view: it lends no rights to views and macros of others, who may change them."""
         self._note_files(uses)
+        self._note_names(uses)
         for name in uses.reads:
             target = self.target(RELATION, name)
             if target is not None:
+                self.trace.relations.add(("", target, TableRight.SELECT))
                 self._check_view(target)
         for call in uses.calls:
             for inner, owner in self._macros(call.name[-1].lower()):
                 if not self._has_all(owner):
-                    self._judge_of(owner).check(inner)
+                    self._judge_of(owner).check(replace(inner, trees=[]))
                 elif self._first("lent macro", call.name[-1].lower()):
                     self._check_lent(inner)
 
@@ -310,7 +377,15 @@ class Judge:
     def _judge_of(self, owner: str) -> Judge:
         """One that checks the inside of a view with the rights of its owner."""
         principal = RolePrincipal(self._gateway.catalog.access, owner)
-        judge = Judge(self._gateway, self._connection, self._native, principal, self._monitored, lends=True)
+        judge = Judge(
+            self._gateway,
+            self._connection,
+            self._native,
+            principal,
+            self._monitored,
+            lends=True,
+            trace=self.trace,
+        )
         judge._seen = self._seen
         return judge
 
@@ -396,6 +471,7 @@ class Judge:
         if name not in self._native.tables and name not in READING_FILES:
             self._check_extension(name)
             return
+        self.check_shows_no_values(name)
         needed = right_to_call(name)
         if needed is True:
             raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
@@ -433,6 +509,7 @@ class Judge:
         temporaries, self._temporaries = self._temporaries, frozenset()
         try:
             for uses, owner in self._macros(name):
+                uses.trees = []  # Its arguments may name any column, so column privileges do not count.
                 self.check(uses)
                 if self._lends and owner != self._principal.name and not self._has_all(owner):
                     self._judge_of(owner).check(uses)

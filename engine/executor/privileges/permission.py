@@ -19,7 +19,7 @@ from ...access.principal import Anybody, Principal, RolePrincipal
 from ...access.rights import Right
 from ...access.roles import NO_USER
 from ...catalog.catalogs import MAKER
-from ...errors import Error
+from ...errors import Error, IntegrityError, NoShardError
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
 from ...parser.classify import CREATE_OBJECT, ROW_WRITES, StatementKind
@@ -29,6 +29,7 @@ from ...parser.statement import Statement
 from ...parser.table_lists import one_by_one
 from ...parser.value_rows import without_rows
 from ...settings import SESSION_SETTINGS
+from ..settings.security_settings import is_security_setting
 from .uses import unreadable
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ _QUOTED = regex(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
 _HARD_TO_QUOTE = regex(r"\\|--|/\*")
 """Behind an escape or a comment it takes more to tell where a text ends."""
 _DOLLAR_QUOTE = regex(r"\$(?!\d)")
+_KEY_VALUE = regex(r'(?s)key ".*"(?= does not exist| is still referenced)')
 _COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
 _RECORDED = frozenset(
     {
@@ -82,12 +84,16 @@ def admit(context: Context, statement: Statement) -> None:
 
     DuckDB itself is kept from files while a statement runs that may not read any.
     """
-    if context.client.protocol == EMBEDDED:
+    is_embedded = context.client.protocol == EMBEDDED
+    if context.is_secured or (is_embedded and not context.client.role):
         return
-    context.gateway.access.keep_files_out()
+    if not is_embedded:
+        context.gateway.access.keep_files_out()
     sql = statement.written
     for single in one_by_one(sql):
         check(context, statement if single is sql else Statement(single))
+    if is_embedded:
+        return
     context.connections.permit_files(is_permitted=context.may_read_files)
     if not context.may_read_files:
         closed_files.check(sql)
@@ -97,8 +103,10 @@ def check(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError unless the session's client may run a statement."""
     sql = statement.written
     client = context.client
-    if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
+    if context.gateway.access.may_everything(client):
         context.may_read_files = True
+        return
+    if _needs_no_privilege(statement, has_role=bool(client.role)):
         return
     permissions = context.gateway.permissions
     catalog = context.gateway.catalog
@@ -109,13 +117,13 @@ def check(context: Context, statement: Statement) -> None:
         return
     if "$" in sql and _ODD_BLANKS.search(sql) and not _are_in_texts(sql):
         raise unreadable()  # Where there may be a dollar quote, DuckDB takes these blanks for letters.
-    shape = _shape(sql)
+    shape = shape_of(sql)
     if is_shared and permissions.knows(principal.identity, shape, catalog.version):
         return
     from .kinds import check_statement  # Late: the program that embeds the database is not asked.
 
     try:
-        is_lasting = check_statement(context, principal, statement)
+        is_lasting = check_statement(context, principal, statement, None)
     except Error as error:
         if error.sqlstate == "42501":
             context.gateway.access.record(
@@ -126,6 +134,39 @@ def check(context: Context, statement: Statement) -> None:
         # By its text as well: prepared statements come again and again with the same one.
         permissions.learn(principal.identity, shape, catalog.version)
         permissions.learn(principal.identity, sql, catalog.version)
+
+
+def _needs_no_privilege(statement: Statement, *, has_role: bool) -> bool:
+    """A pool sends these for each request, and a session that has lost its role needs them to return to its user."""
+    if statement.verb in ("SET", "RESET") and statement.kind is StatementKind.SETTING:
+        parsed = statement.configuration
+        return is_security_setting(parsed.name) and len(parsed.value) < 2
+    return has_role and statement.verb in ("ROLLBACK", "ABORT")
+
+
+def may_have_policies(context: Context) -> bool:
+    """Return whether row-level security may apply to the session's statements."""
+    gateway = context.gateway
+    return bool(gateway.catalog.access.row_security) and not gateway.access.may_everything(context.client)
+
+
+def hide_values(context: Context, error: IntegrityError) -> None:
+    """Remove the values from a constraint violation, if they may be those of hidden rows or columns."""
+    if error.sqlstate == "23000" or not context.gateway.catalog.access.restricted_tables(
+        context.client.current_user
+    ):
+        return
+    error.detail = error.hint = None
+    if error.sqlstate == "23505" or isinstance(error, NoShardError):
+        name = f' "{error.violated.constraint}"' if error.violated and error.violated.constraint else ""
+        is_duplicate = error.sqlstate == "23505"
+        error.message = (
+            f"duplicate key value violates unique constraint{name}"
+            if is_duplicate
+            else "no shard takes this row"
+        )
+    error.message = _KEY_VALUE.sub("a key", error.message)
+    error.args = (error.message,)
 
 
 def may_read_files(context: Context) -> bool:
@@ -139,7 +180,7 @@ def may_read_files(context: Context) -> bool:
 @contextmanager
 def owning(context: Context, statement: Statement) -> Iterator[None]:
     """Whatever the block makes that was not there belongs to the session's user."""
-    user = context.client.user or NO_USER
+    user = context.client.current_user or NO_USER
     if statement.kind not in CREATE_OBJECT or statement.is_temporary:
         yield
         return
@@ -207,7 +248,7 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
         sql = without_rows(sql)
     if is_shared and permissions.knows(_INSIDE, sql, version):
         return True
-    shape = _shape(sql)
+    shape = shape_of(sql)
     if is_shared and permissions.knows(_INSIDE, shape, version):
         return True
     from .external_access import reaches_out  # Late: the program that embeds the database is not asked.
@@ -222,13 +263,13 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
 
 def _principal(context: Context) -> Principal:
     control = context.gateway.access
-    if not control.has_users:
+    if not control.has_users and not context.client.role:
         return Anybody()
-    role = control.check_same(context.client)
+    role = control.current_role(context.client)
     return RolePrincipal(control.rules, role.name, control.allow_files)
 
 
-def _shape(sql: str) -> str:
+def shape_of(sql: str) -> str:
     """The text without numbers, and compared or inserted values: they name nothing. Else every byte counts."""
     pieces: list[str] = []
     before, lexemes = "", scan(sql)

@@ -31,6 +31,7 @@ def row_locks(checker: Checker, statement: Statement) -> None:
     bare = without_row_locks(statement.text)
     uses = uses_of_query(checker.connection, bare)
     if bare != statement.text:
+        checker.judge.trace.locks_rows = True
         uses.updates |= {name for name in uses.reads if checker.judge.is_table(name)}
     checker.judge.check(uses)
 
@@ -65,6 +66,7 @@ def merge(checker: Checker, statement: Statement) -> None:
     if parts is None:
         duck.parse(checker.connection, statement.text)  # A syntax error is reported as one.
         raise unreadable()
+    checker.judge.trace.returns_rows = parts.returning is not None
     checker.judge.check(uses_of_merge(checker.connection, parts))
 
 
@@ -83,7 +85,7 @@ def copy_to(checker: Checker, statement: Statement) -> None:
         duck.parse(checker.connection, sql)  # A syntax error is reported as one.
         raise unreadable()
     if parts.table:
-        checker.judge.check_relation(parts.table, TableRight.SELECT)
+        checker.query(parts.query)
     else:
         checker.inner(parts.query)
     checker.words(sql if parts.table else parts.rest)

@@ -9,6 +9,7 @@ from ...parser.configuration import Configuration
 from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
+from ..settings.security_settings import is_security_setting
 from .checker import Checker
 from .refusals import denied
 from .uses import unreadable
@@ -32,6 +33,8 @@ def _check_setting(checker: Checker, parsed: Configuration) -> None:
         if name.startswith("duckraft"):
             raise denied(f'variable "{name}" is internal to duckraft')
         return
+    if is_security_setting(name):
+        return
     if name in SESSION_SETTINGS and not is_global and not SESSION_SETTINGS[name].is_global:
         return
     if name in SESSION_SETTINGS or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
@@ -47,6 +50,7 @@ def _pragma(checker: Checker, parsed: Configuration) -> None:
     elif name == "force_checkpoint":
         checker.judge.require(Right.OPERATE)
     else:
+        checker.judge.check_shows_no_values(name)
         needed = right_to_call(name)
         if needed is True:
             raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")

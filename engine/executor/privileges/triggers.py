@@ -72,10 +72,16 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
         judge = Judge(gateway, connection, native_names(), principal, lambda _: Right.MONITOR, lends=True)
         try:
             judge.check_relation(trigger.table[1:], TableRight.SELECT)
+            judge.trace.protected.clear()  # The rows of the change itself have passed the policies.
             judge.check(_uses(connection, trigger.parts))
         except ProgrammingError as error:
             error.detail = f'A trigger runs with the privileges of its owner, "{owner}".'
             raise
+    if judge.trace.protected:
+        raise NotSupportedError(
+            f'a trigger cannot use "{min(judge.trace.protected)[2]}", whose policies apply to its owner, "{owner}"',
+            hint="Give the owner BYPASSRLS, or create the trigger as a superuser.",
+        )
     gateway.permissions.learn(principal.identity, text, catalog.version)
 
 

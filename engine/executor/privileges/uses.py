@@ -8,9 +8,12 @@ Leaves to others: what the names mean, and who may use them (`object_checks.py`)
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import field
 from typing import Any
 
+from ...access.rights import TableRight
+from ...access.roles import Object
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.dml import Action, ChangeParts
@@ -18,6 +21,7 @@ from ...parser.duckdb_tree import name_in, parts_of
 from ...parser.names import folded
 from ...parser.reader import Piece
 from ...storage import duck
+from ...types import quote_identifier
 
 Name = tuple[str, ...]
 """A qualified name, as it is written."""
@@ -55,6 +59,28 @@ class Uses:
     deletes: set[Name] = field(default_factory=set)
     shown: set[Name] = field(default_factory=set)
     calls: set[Call] = field(default_factory=set)
+    inspected: set[Name] = field(default_factory=set)
+    """A write reads columns of these targets."""
+    assigned: set[tuple[Name, TableRight, str | None]] = field(default_factory=set)
+    """A write gives values to these columns. None stands for all."""
+    ctes: set[str] = field(default_factory=set)
+    trees: list[Any] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class Trace:
+    """It collects what a statement of a role uses, also through views and macros, while its privileges are checked."""
+
+    role: str
+    relations: set[tuple[str, Object, TableRight]] = field(default_factory=set)
+    """Each comes with the role as which it is used."""
+    protected: set[Object] = field(default_factory=set)
+    """The policies of these tables apply."""
+    inspected: set[Object] = field(default_factory=set)
+    functions: set[str] = field(default_factory=set)
+    ctes: set[str] = field(default_factory=set)
+    locks_rows: bool = False
+    returns_rows: bool = False
 
 
 def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Uses:
@@ -62,9 +88,8 @@ def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Use
 
     before: how many characters of the text stand before what the user wrote.
     """
-    uses = Uses()
-    for statement in _parsed(connection, sql, before):
-        _walk(statement, frozenset(), uses)
+    uses = Uses(trees=_parsed(connection, sql, before))
+    _walk(uses.trees, frozenset(), uses)
     return uses
 
 
@@ -89,26 +114,30 @@ def uses_of_merge(connection: duck.Connection, parts: ChangeParts) -> Uses:
     expressions = ", ".join(
         f"(\n{piece.text}\n)" for piece in looked_at[:1] + looked_at[2:] if piece is not None
     )
-    prefix = parts.prefix.text
+    target = f"{'.'.join(map(quote_identifier, parts.target))} AS {quote_identifier(parts.alias or parts.target[-1])}"
+    listed = ", ".join(f"\n{piece.text}\n" for piece in (parts.using, parts.returning) if piece is not None)
     uses = uses_of_query(
-        connection, f"{prefix}\nSELECT 1, {expressions or '1'}\nFROM {source or '(SELECT 1)'}\n"
+        connection,
+        f"{parts.prefix.text}\nSELECT 1, {expressions or '1'}, {listed or '1'}"
+        f" FROM {target}, {source or '(SELECT 1)'}\n",
     )
-    if parts.returning is not None:
-        _add(uses, uses_of_query(connection, f"{prefix}\nSELECT\n{parts.returning.text}\n"))
     uses.reads.add(parts.target)
+    uses.inspected.add(parts.target)
     for clause in parts.clauses:
         if clause.action is Action.INSERT:
             uses.inserts.add(parts.target)
+            _assign(uses, parts.target, TableRight.INSERT, clause.columns)
         elif clause.action is Action.UPDATE:
             uses.updates.add(parts.target)
+            _assign(uses, parts.target, TableRight.UPDATE, clause.columns)
         elif clause.action is Action.DELETE:
             uses.deletes.add(parts.target)
     return uses
 
 
-def _add(uses: Uses, other: Uses) -> None:
-    for name in Uses.__slots__:
-        getattr(uses, name).update(getattr(other, name))
+def _assign(uses: Uses, table: Name, right: TableRight, columns: Sequence[str] | None) -> None:
+    names: list[str | None] = [name.lower() for name in columns or ()]
+    uses.assigned.update((table, right, name) for name in names or [None])
 
 
 def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
@@ -171,6 +200,7 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
             elif value.get("class") is None and name_in(value):
                 raise unreadable()
     for key, part, seen in parts_of(value, tables):
+        uses.ctes |= seen
         if key != target:
             _walk(part, seen, uses)
 
@@ -178,9 +208,13 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
 def _insert(value: dict[str, Any], uses: Uses) -> None:
     name = _name(value)
     uses.inserts.add(name)
+    _assign(uses, name, TableRight.INSERT, value.get("columns"))
     conflict = value.get("on_conflict_info") or {}
     if conflict.get("action_type") in ("UPDATE", "REPLACE"):
         uses.updates.add(name)
+        _assign(uses, name, TableRight.UPDATE, (conflict.get("set_info") or value).get("columns"))
+    if name in uses.updates or conflict.get("indexed_columns") or _looks_at_rows(value.get("returning_list")):
+        uses.inspected.add(name)
     is_renamed = bool((value.get("table_ref") or {}).get("alias"))
     if value.get("returning_list") or _looks_at_rows(conflict, "" if is_renamed else "excluded"):
         uses.reads.add(name)
@@ -197,6 +231,10 @@ def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
         value.get("using_clauses"),
         value.get("returning_list"),
     )
+    if changes:
+        _assign(uses, name, TableRight.UPDATE, changes.get("columns"))
+    if _looks_at_rows([*looks, changes]):
+        uses.inspected.add(name)
     if any(looks) or _looks_at_rows(changes):
         uses.reads.add(name)
 
@@ -212,6 +250,9 @@ def _looks_at_rows(part: Any, new: str = "") -> bool:
         return False
     if part.get("class") == "COLUMN_REF":
         return not new or folded(str(part["column_names"][0])) != new
+    receiver = name_in(part)[:-1] if part.get("function_name") else ()  # `a.f()` may mean `f(a)`.
+    if receiver and folded(receiver[0]) != new and receiver not in (("main",), ("system", "main")):
+        return True
     is_all = part.get("class") in ("STAR", "POSITIONAL_REFERENCE")
     return is_all or any(_looks_at_rows(item, new) for item in part.values())
 

@@ -334,6 +334,15 @@ def known_shard(context: Context, sql: str, parameters: Parameters) -> int | Non
     return None if route is None else route[0]
 
 
+def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
+    """Return the plan by which a query would run now, which for a known shape is only its shard."""
+    from ...planner.plan import Plan
+
+    if (shard := known_shard(context, sql, parameters)) is None:
+        return plan(context, sql, parameters)
+    return Plan(Tier.ROUTE, "cached statement shape", (), context.gateway.catalog.version, shard)
+
+
 def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
     catalog = context.gateway.catalog
     if not catalog.tables or not context.plans_are_shared:

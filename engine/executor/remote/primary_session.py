@@ -24,7 +24,7 @@ from ...storage.returning import texts
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
 from .failover_wait import TURN_S, is_refusal, refusal
-from .repeated_settings import settings, statement
+from .repeated_settings import settings_with_role, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 
 if TYPE_CHECKING:
@@ -223,7 +223,8 @@ class AtPrimary:
         remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
         context.connections.on_interrupt.add(self.stop)
         self._judging(
-            partial(remote.configure, settings(context), partial(statement, context)), is_harmless=True
+            partial(remote.configure, settings_with_role(context), partial(statement, context)),
+            is_harmless=True,
         )
         return remote.connection
 

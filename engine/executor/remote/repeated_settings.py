@@ -8,6 +8,7 @@ from ...parser.configuration import parse_configuration
 from ...parser.lexer import first_word
 from ...storage import duck
 from ...types import Parameters, quote_identifier, quote_string
+from ..settings.security_settings import NO_ROLE, ROLE, ROW_SECURITY, variable_sql
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -33,6 +34,24 @@ def settings(context: Context) -> dict[str, Setting]:
         if not name.startswith("duckraft_") and not _switches_node(setting[0])
     }
     return own | of_duckdb
+
+
+def settings_with_role(context: Context) -> dict[str, Setting]:
+    """Add what a node needs that checks the session's privileges and policies itself."""
+    security, found = context.security, settings(context)
+    for name in security.variables.keys() - security.values.keys():
+        found.pop(_OF_VARIABLES + name, None)  # That node has the locked ones in its catalog.
+    for name, value in security.values.items():
+        key = _OF_VARIABLES + name
+        is_typed = key in found and found[key][1] is not None and security.variables.get(name) == value
+        if "." in name and not is_typed:
+            found[key] = variable_sql(name, value), None
+    if ROW_SECURITY in security.values and context.gateway.catalog.access.row_security:
+        found[ROW_SECURITY] = f"SET {ROW_SECURITY} = '{security.get(ROW_SECURITY)}'", None
+    if ROLE not in security.values:
+        return found
+    role: dict[str, Setting] = {ROLE: (f"SET {ROLE} = {quote_string(context.client.role or NO_ROLE)}", None)}
+    return found | role if context.client.role else role | found  # The others may need the user's privileges.
 
 
 def _switches_node(sql: str) -> bool:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from ...storage.row_writes import Filters
     from ..participants.interface import Remote
     from .handed_rows import HandedRows
+    from .row_guard import RowGuard
 
 PROFILING = "duckraft_profiling"
 """The key of the setting by which a session has all its connections keep their profiles, or no longer."""
@@ -75,6 +76,8 @@ class SessionConnections:
         """As `run_returning` takes it, for the change that runs."""
         self.remote: Remote | None = None
         """The participant for distributed tables, in a database that has replication groups."""
+        self.row_guards: Mapping[tuple[str, str], RowGuard] = {}
+        """By table, they apply to the writes of the running statement."""
         self.handed_rows: HandedRows | None = None
         """What the running statement reads as the table HANDED_IN."""
         self.prefers_reference = False

@@ -19,10 +19,11 @@ from typing import TYPE_CHECKING, Protocol
 from ...access import closed_files
 from ...access.audit import AuditLog
 from ...access.rights import Right
-from ...access.roles import PUBLIC, RELATION, Access, Role
+from ...access.roles import COLUMN, NO_USER, PUBLIC, RELATION, Access, Role
 from ...catalog.model import Catalog
 from ...errors import OperationalError, ProgrammingError, QueryCanceledError
 from ...lazy import dataclass
+from ...parser.session_functions import CURRENT_USER, SESSION_USER
 from ...storage import duck
 from ..admission.policy import Quota
 from .sessions import Client
@@ -52,6 +53,8 @@ class _Limits:
     statement_s: float | None
     writes: bool
     quota: Quota
+    memberships: frozenset[str]
+    locked_settings: dict[str, str]
 
 
 class Guarded(Protocol):
@@ -88,7 +91,7 @@ class AccessControl:
         self.on_lost: Callable[[], None] = lambda: None
         """Called when some who have logged in may not be there any more; set by the server, which hangs up on them."""
         self._counted: tuple[Access | None, bool] = (None, False)
-        self._limits: tuple[Access | None, dict[str, _Limits]] = (None, {})
+        self._limits: tuple[Access | None, dict[tuple[str, str], _Limits]] = (None, {})
         self.of_roles = self
         """That of the database in which roles are changed: all databases of a server have those of its main one."""
         self._followers: set[AccessControl] = set()
@@ -214,6 +217,43 @@ class AccessControl:
 
     def may_everything(self, client: Client) -> bool:
         """Whether nothing that a client sends needs to be looked at."""
+        return (not client.role or self.rules.is_superuser(client.role)) and self._is_unrestricted_user(
+            client
+        )
+
+    def may_assume(self, client: Client) -> bool:
+        """Return whether a client may have the role that it has set. Membership does not make it a superuser."""
+        if (role := self.rules.find(client.role)) is None:
+            return False
+        return self._is_unrestricted_user(client) or (
+            not role.superuser and role.name in self._limits_of(client).memberships
+        )
+
+    def current_role(self, client: Client) -> Role:
+        """Return the role whose privileges apply. Raises errors.Error if the client may no longer have it."""
+        if not client.role:
+            return self.check_same(client)
+        if client.user:
+            self.check_same(client)
+        if not self.may_assume(client):
+            raise ProgrammingError(
+                f'permission denied to set role "{client.role}"',
+                sqlstate="42501",
+                hint="The session user must be a member of it. RESET ROLE returns to the session user.",
+            )
+        return self.rules.role(client.role)
+
+    def restricted_role(self, client: Client) -> Role | None:
+        """Return `current_role`, or None if the client has all privileges inside the database."""
+        if self.may_everything(client) or not (self.has_users or client.role):
+            return None
+        return self.current_role(client)
+
+    def locked_settings(self, client: Client) -> dict[str, str]:
+        """Return the custom settings that a client cannot change, including the names of its roles."""
+        return self._limits_of(client).locked_settings
+
+    def _is_unrestricted_user(self, client: Client) -> bool:
         if client.protocol == EMBEDDED:
             return True
         if not client.user:
@@ -227,7 +267,7 @@ class AccessControl:
             return True
         if table is None:
             return self._limits_of(client).writes
-        return self.rules.may_write(client.user, (RELATION, *table))
+        return self.rules.may_write(client.current_user, (RELATION, *table))
 
     def statement_limit_s(self, client: Client) -> float | None:
         """How long a client's statements may run at most, whatever its session sets; None for any time."""
@@ -237,20 +277,18 @@ class AccessControl:
         """Return the PRIORITY and the CONCURRENCY LIMIT of a client's scans."""
         return self._limits_of(client).quota
 
+    def queue_of(self, client: Client) -> str:
+        """Return the identity of the role against whose quota a client's scans count."""
+        is_own = not client.role or self.rules.concurrency_limit(client.user) is not None
+        return client.identity if is_own else self.identity_of(client.role)
+
     def _limits_of(self, client: Client) -> _Limits:
         """Computed once for each version of the roles: every statement asks."""
         rules, (known, limits) = self.rules, self._limits
         if known is not rules:
             self._limits = rules, (limits := {})
-        if (found := limits.get(client.user)) is None:
-            limit_ms = rules.statement_limit_ms(client.user)
-            relations = (one for one in (*rules.grants, *rules.owners) if one[0] == RELATION)
-            writes = any(rules.may_write(client.user, one) for one in relations)
-            writes = writes or rules.may(client.user, Right.DEFINE)
-            quota = Quota(rules.priority(client.user).value, rules.concurrency_limit(client.user))
-            found = limits[client.user] = _Limits(
-                None if limit_ms is None else limit_ms / 1000, writes, quota
-            )
+        if (found := limits.get(key := (client.user, client.role))) is None:
+            found = limits[key] = _limits(rules, client.user.lower(), client.current_user.lower())
         return found
 
     def keep_files_out(self) -> None:
@@ -296,6 +334,26 @@ class AccessControl:
             "session": session,
         }
         self.audit.write(event, about, statement, outcome)
+
+
+def _limits(rules: Access, user: str, current: str) -> _Limits:
+    """SET ROLE adds the limits and locked settings of a role, and lifts none of the user's."""
+    limit_ms = min(filter(None, map(rules.statement_limit_ms, (user, current))), default=None)
+    concurrency = min(filter(None, map(rules.concurrency_limit, (user, current))), default=None)
+    own = rules.find(user)
+    priority = own.priority if own is not None and own.priority else rules.priority(current)
+    tables = (one for one in (*rules.grants, *rules.owners) if one[0].startswith((RELATION, COLUMN)))
+    writes = any(rules.may_write(current, one) for one in tables) or rules.may(current, Right.DEFINE)
+    locked = {
+        name: value
+        for role in map(rules.find, (current, user))
+        if role
+        for name, value in role.locked_settings.items()
+    }
+    if current:
+        locked |= {CURRENT_USER: current, SESSION_USER: user or NO_USER}
+    limit_s = None if limit_ms is None else limit_ms / 1000
+    return _Limits(limit_s, writes, Quota(priority.value, concurrency), rules.memberships(user), locked)
 
 
 def _with_access(catalog: Catalog, changed: Access) -> Catalog:

@@ -37,6 +37,13 @@ class Client:
     node: str = ""
     identity: str = field(default="", compare=False)
     is_reader: bool = False
+    role: str = ""
+    """SET ROLE has chosen it. `AccessControl` checks at each use that the user may have it."""
+
+    @property
+    def current_user(self) -> str:
+        """This is the name of the role whose privileges apply."""
+        return self.role or self.user
 
 
 class Member(Protocol):

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 from functools import partial
 
+from ...parser.classify import classify
 from ...parser.edits import edited
 from ...parser.lexer import significant
 from ..client import PostgresClient
@@ -29,7 +30,7 @@ def find_ddl(state: PostgresClient, verb: str, sql: str) -> Statement | None:
 def _find_table(finder: _Finder, state: PostgresClient, sql: str) -> Statement | None:
     """Ask the finder of CREATE TABLE or ALTER TABLE, after replacing the types that DuckDB lacks."""
     words = [lexeme.upper for lexeme in significant(sql)[:5]]
-    if "TABLE" not in words:
+    if "TABLE" not in words or classify(sql).object_kind == "ROW SECURITY":
         return None
     text = with_substitute_types(state, edited(sql, table_edits(sql)))
     return finder(state, text) or (None if text == sql else Substitute(state, text, f"{words[0]} TABLE"))

@@ -107,9 +107,12 @@ def _class(query: str) -> str:
     """A query for pg_class with what all its rows have: their owners, and who else was granted what."""
     return f"""
         SELECT c.*, coalesce(o.owner, {OWNER}) AS relowner, g.acl AS relacl, 'p' AS relpersistence,
-            coalesce(m.is_populated, true) AS relispopulated, 1259 AS tableoid
+            coalesce(m.is_populated, true) AS relispopulated, 1259 AS tableoid,
+            r.is_enabled IS TRUE AS relrowsecurity, r.is_forced IS TRUE AS relforcerowsecurity,
+            CASE WHEN r.is_invoker THEN ['security_invoker=true'] END AS reloptions
         FROM ({query}) AS c LEFT JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace
         LEFT JOIN {S}.source_materialized AS m ON view_schema = lower(n.schema_name) AND view_name = lower(c.relname)
+        LEFT JOIN {S}.source_row_security AS r ON r.schema_name = lower(n.schema_name) AND r.name = lower(c.relname)
         LEFT JOIN {S}.source_owners AS o ON o.schema_name = lower(n.schema_name) AND o.name = lower(c.relname)
         LEFT JOIN (SELECT schema_name, name, list(letters ORDER BY role) AS acl FROM {S}.source_grants GROUP BY ALL)
             AS g ON g.schema_name = lower(n.schema_name) AND g.name = lower(c.relname)
@@ -193,8 +196,13 @@ DEFINITIONS: Contents = {
             (c.column_default IS NOT NULL AND c.identity = '') OR c.is_generated AS atthasdef,
             c.identity AS attidentity,
             CASE WHEN c.is_generated THEN 's' ELSE '' END AS attgenerated, true AS attislocal,
-            t.collation AS attcollation, -1 AS attstattarget
+            t.collation AS attcollation, -1 AS attstattarget, g.acl AS attacl
         FROM {S}.source_columns AS c JOIN {S}.source_types AS t ON t.told = c.told
+        LEFT JOIN (
+            SELECT r.oid, g.column_name, list(letters ORDER BY role) AS acl FROM {S}.source_column_grants AS g
+            JOIN {S}.source_schemas AS n ON lower(n.schema_name) = g.schema_name
+            JOIN {S}.pg_class AS r ON r.relnamespace = n.oid AND lower(r.relname) = g.name GROUP BY ALL
+        ) AS g ON g.oid = c.table_oid AND g.column_name = lower(c.column_name)
         """,
         f"""
         SELECT k.index_oid AS attrelid, k.name AS attname, coalesce(t.oid, 25) AS atttypid,

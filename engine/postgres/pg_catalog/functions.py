@@ -93,6 +93,14 @@ _MAY = (
 )
 
 
+def _may_on_column(condition: str) -> str:
+    return (
+        f"{_MAY} OR EXISTS (SELECT 1 FROM {S}.look_column_rights WHERE duckraft_relation = {_RELATION}"
+        f" AND {condition} AND list_contains(duckraft_roles, lower(CAST(the_user AS VARCHAR)))"
+        " AND list_has_any(regexp_split_to_array(upper(the_privilege), '\\s*,\\s*'), duckraft_privileges))"
+    )
+
+
 _PRIVILEGES = (
     "map {'r': 'SELECT', 'a': 'INSERT', 'w': 'UPDATE', 'd': 'DELETE', 'D': 'TRUNCATE', 'x': 'REFERENCES',"
     " 't': 'TRIGGER', 'X': 'EXECUTE', 'U': 'USAGE', 'C': 'CREATE', 'c': 'CONNECT', 'T': 'TEMPORARY'}"
@@ -439,8 +447,16 @@ MACROS |= {
     f"has_{kind}_privilege": (("a, b", "true"), ("a, b, c", "true"), ("a, b, c, d", "true"))
     for kind in (*_OF_PRIVILEGES, "table", "foreign_data_wrapper")
 }
-MACROS |= dict.fromkeys(RELATION_CHECKS, (("the_user, the_name, the_privilege", _MAY),))
-MACROS |= {"has_column_privilege": (("the_user, the_name, the_column, the_privilege", _MAY),)}
+MACROS |= {
+    "has_table_privilege": (("the_user, the_name, the_privilege", _MAY),),
+    "has_any_column_privilege": (("the_user, the_name, the_privilege", _may_on_column("true")),),
+    "has_column_privilege": (
+        (
+            "the_user, the_name, the_column, the_privilege",
+            _may_on_column("list_contains(duckraft_column, lower(CAST(the_column AS VARCHAR)))"),
+        ),
+    ),
+}
 MACROS |= {"pg_has_role": (("a, b", "true"), ("a, b, c", "true"))}
 MACROS |= dict.fromkeys(_NULL_OF_SOME, (("a", _NOTHING), ("a, b", _NOTHING), ("a, b, c", _NOTHING)))
 MACROS |= dict.fromkeys(_NULL_OF_NONE, (("", _NOTHING),))

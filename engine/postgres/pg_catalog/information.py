@@ -31,7 +31,7 @@ _CONSTRAINTS = f"""
 DEFINITIONS: Contents = {
     "pg_tables": f"""
         SELECT n.nspname AS schemaname, c.relname AS tablename, {_OWNER.format("c.relowner")} AS tableowner,
-            c.relhasindex AS hasindexes
+            c.relhasindex AS hasindexes, c.relrowsecurity AS rowsecurity
         FROM {S}.pg_class AS c {_SPACE} c.relnamespace WHERE c.relkind = 'r'
     """,
     "pg_views": f"""

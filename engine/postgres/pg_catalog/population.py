@@ -135,7 +135,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
     _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
     for name, rows in roles.tables(gateway.catalog.access).items():
         _put(connection, name, rows)
-    for filled in (roles.CONTENTS, contents.DEFINITIONS, LOOKUPS):
+    for filled in (roles.CONTENTS, contents.DEFINITIONS, roles.OF_TABLES, LOOKUPS):
         _fill(connection, filled)
 
 

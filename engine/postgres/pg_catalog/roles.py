@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from zlib import crc32
 
+from ...access.policies import ALL, Policy
 from ...access.rights import Right, TableRight
-from ...access.roles import RELATION, Access
+from ...access.roles import COLUMN, PUBLIC, RELATION, Access, Object
 from ...types import Row
 from .contents import OWNER, Contents
 from .layout import SCHEMA as S
@@ -44,9 +45,9 @@ def tables(access: Access) -> dict[str, Columns]:
     return {
         "source_roles": columns(
             "oid:UINTEGER name:VARCHAR is_super:BOOLEAN logs_in:BOOLEAN makes_roles:BOOLEAN connections:INTEGER"
-            " valid_until:TIMESTAMPTZ settings:VARCHAR[]",
+            " valid_until:TIMESTAMPTZ settings:VARCHAR[] inherits:BOOLEAN bypasses:BOOLEAN",
             [
-                (OWNER, SYSTEM_ROLE, True, not access.has_users, True, -1, None, None),
+                (OWNER, SYSTEM_ROLE, True, not access.has_users, True, -1, None, None, True, True),
                 *(
                     (
                         role_oid(role.name),
@@ -57,6 +58,8 @@ def tables(access: Access) -> dict[str, Columns]:
                         -1 if role.connection_limit is None else role.connection_limit,
                         role.valid_until,
                         [f"{name}={value}" for name, value in role.settings.items()] or None,
+                        role.inherits,
+                        role.superuser or role.bypasses_policies,
                     )
                     for role in roles
                 ),
@@ -74,8 +77,59 @@ def tables(access: Access) -> dict[str, Columns]:
         "source_rights": columns(
             "role:VARCHAR oid:UINTEGER schema_name:VARCHAR name:VARCHAR privileges:VARCHAR[]", _rights(access)
         ),
+        **_of_rows_and_columns(access),
         "source_anybody": columns("role:VARCHAR", [] if access.has_users else [(ANYBODY,)]),
     }
+
+
+def _of_rows_and_columns(access: Access) -> dict[str, Columns]:
+    table, secured = "schema_name:VARCHAR name:VARCHAR", access.row_security.items()
+    return {
+        "source_row_security": columns(
+            f"{table} is_enabled:BOOLEAN is_forced:BOOLEAN is_invoker:BOOLEAN",
+            [(*key[1:], one.is_enabled, one.is_forced, one.is_invoker) for key, one in secured],
+        ),
+        "source_policies": columns(
+            f"{table} oid:UINTEGER policy:VARCHAR command:VARCHAR letter:VARCHAR is_permissive:BOOLEAN"
+            " roles:VARCHAR[] role_oids:UINTEGER[] qual:VARCHAR with_check:VARCHAR",
+            [(*key[1:], *_policy(key, policy)) for key, one in secured for policy in one.policies],
+        ),
+        "source_column_grants": columns(
+            f"{table} column_name:VARCHAR role:VARCHAR privileges:VARCHAR[] letters:VARCHAR members:VARCHAR[]",
+            _column_grants(access),
+        ),
+    }
+
+
+def _policy(table: Object, policy: Policy) -> Row:
+    letter = "*" if policy.command == ALL else _LETTERS[TableRight(policy.command)]
+    oids = [0 if name == PUBLIC else role_oid(name) for name in policy.roles]
+    using, check = (f"({sql})" if sql else None for sql in (policy.using, policy.check))
+    oid = role_oid(" ".join((*table, policy.name)))
+    return (
+        oid,
+        policy.name,
+        policy.command,
+        letter,
+        policy.is_permissive,
+        list(policy.roles),
+        oids,
+        using,
+        check,
+    )
+
+
+def _column_grants(access: Access) -> Iterator[Row]:
+    for (kind, schema, name), granted in access.grants.items():
+        for role, rights in granted.items() if kind.startswith(COLUMN) else ():
+            members = [one for one in access.roles if role in access.acting_as(one)]
+            item = _acl_item(access, (RELATION, schema, name), role, rights)
+            yield schema, name, kind.removeprefix(COLUMN), role, sorted(map(str, rights)), item, members
+
+
+def _acl_item(access: Access, table: Object, role: str, rights: frozenset[TableRight]) -> str:
+    letters = "".join(letter for right, letter in _LETTERS.items() if right in rights)
+    return f"{'' if role == PUBLIC else role}={letters}/{access.owners.get(table, SYSTEM_ROLE)}"
 
 
 def _rights(access: Access) -> Iterator[Row]:
@@ -98,18 +152,21 @@ def _grants(access: Access) -> Iterator[Row]:
     for (kind, schema, name), granted in access.grants.items():
         if kind != RELATION:
             continue
-        owner = access.owners.get((kind, schema, name), SYSTEM_ROLE)
         for role, rights in granted.items():
-            letters = "".join(letter for right, letter in _LETTERS.items() if right in rights)
-            shown = "" if role == "public" else role
-            yield schema, name, role, sorted(map(str, rights)), f"{shown}={letters}/{owner}"
+            yield (
+                schema,
+                name,
+                role,
+                sorted(map(str, rights)),
+                _acl_item(access, (kind, schema, name), role, rights),
+            )
 
 
 CONTENTS: Contents = {
     "pg_authid": f"""
-        SELECT oid, name AS rolname, is_super AS rolsuper, true AS rolinherit, makes_roles AS rolcreaterole,
+        SELECT oid, name AS rolname, is_super AS rolsuper, inherits AS rolinherit, makes_roles AS rolcreaterole,
             is_super AS rolcreatedb, logs_in AS rolcanlogin, connections AS rolconnlimit,
-            valid_until AS rolvaliduntil, is_super AS rolbypassrls, 1260 AS tableoid
+            valid_until AS rolvaliduntil, bypasses AS rolbypassrls, 1260 AS tableoid
         FROM {S}.source_roles
     """,
     "pg_roles": f"""
@@ -135,3 +192,28 @@ CONTENTS: Contents = {
     "look_roles": f"SELECT oid AS duckraft_oid, rolname AS duckraft_name FROM {S}.pg_authid",
 }
 """In the order in which they are made."""
+
+_OF_TABLE = f"""
+    JOIN {S}.pg_class AS c ON lower(c.relname) = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
+    JOIN {S}.source_schemas AS o ON o.oid = n.oid AND lower(o.schema_name) = s.schema_name
+"""
+
+OF_TABLES: Contents = {
+    "pg_policy": f"""
+        SELECT s.oid, policy AS polname, c.oid AS polrelid, letter AS polcmd, is_permissive AS polpermissive,
+            role_oids AS polroles, qual AS polqual, with_check AS polwithcheck, 3256 AS tableoid
+        FROM {S}.source_policies AS s {_OF_TABLE}
+    """,
+    "pg_policies": f"""
+        SELECT nspname AS schemaname, relname AS tablename, policy AS policyname, roles, command AS cmd, qual,
+            with_check, CASE WHEN is_permissive THEN 'PERMISSIVE' ELSE 'RESTRICTIVE' END AS permissive
+        FROM {S}.source_policies AS s {_OF_TABLE}
+    """,
+    "look_column_rights": f"""
+        SELECT c.oid AS duckraft_relation, [column_name, CAST(attnum AS VARCHAR)] AS duckraft_column,
+            members AS duckraft_roles, privileges AS duckraft_privileges
+        FROM {S}.source_column_grants AS s {_OF_TABLE}
+        JOIN {S}.pg_attribute ON attrelid = c.oid AND lower(attname) = column_name
+    """,
+}
+"""These are made after pg_class and pg_attribute."""

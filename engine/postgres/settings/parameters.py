@@ -90,7 +90,7 @@ _MEANING = (
     Setting(ROUND_NUMERIC, "off", boolean()),
     _one_of("bytea_output", "hex", missing=("escape",)),
     Setting("application_name", "", _TEXT, is_reported=True),
-    _one_of("role", "none"),
+    Setting("role", "none", _TEXT),
     Setting("extra_float_digits", "1", _NUMBERS),
     _one_of("session_replication_role", "origin", missing=("replica", "local")),
 )

@@ -16,10 +16,11 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...access.builtin import LOCAL_SETTINGS
 from ...errors import ProgrammingError
+from ...executor.settings.security_settings import ROLE, is_security_setting
 from ...lazy import dataclass
 from ...settings import SESSION_SETTINGS, invalid
 from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...types import quote_string
 from ..client import ClientSession, PostgresClient
 from . import search_path
 from .parameters import KNOWN
@@ -135,6 +136,8 @@ class SessionSettings:
             return "on"  # By these drivers find, among several hosts, the one that takes changes.
         if folded in OF_TRANSACTION:
             return self._of_transaction(folded)
+        if is_security_setting(folded) and folded not in self._waiting:
+            return self._session().context.security.get(folded)
         if folded in SESSION_SETTINGS and folded not in self._waiting:
             return self._session().context.own_settings.get(folded, SESSION_SETTINGS[folded].default)
         if folded == SEARCH_PATH and (path := self._session().context.search_path) is not self._path:
@@ -145,6 +148,8 @@ class SessionSettings:
 
     def set(self, name: str, value: str, *, local: bool = False) -> None:
         """SET, or SET LOCAL, which outside a transaction does nothing. Raises errors.Error."""
+        if is_security_setting(name.lower()):
+            value = self._session().context.security.checked(name.lower(), value)
         self._put_in_transaction(name.lower(), self._checked(name, value), local=local)
 
     def reset(self, name: str, *, local: bool = False) -> None:
@@ -161,7 +166,7 @@ class SessionSettings:
             *self._values,
             *(name for name in SESSION_SETTINGS if self.get(name) != SESSION_SETTINGS[name].default),
         }:
-            if name not in KNOWN or not KNOWN[name].is_fixed:
+            if name != ROLE and (name not in KNOWN or not KNOWN[name].is_fixed):
                 self.reset(name)
 
     def end_transaction(self, *, committed: bool) -> None:
@@ -170,18 +175,18 @@ class SessionSettings:
         self._before, self._after = {}, {}
         for name, old in before.items():
             value = after.get(name, old) if committed else old
-            if self.get(name) != value:
+            if self._own(name) != value:
                 self._put(name, value)
 
     def saved(self) -> Saved:
         """What the open transaction has set so far, for `restore`."""
-        return Saved({name: self.get(name) or "" for name in self._before}, dict(self._after))
+        return Saved({name: self._own(name) for name in self._before}, dict(self._after))
 
     def restore(self, saved: Saved) -> None:
         """Undo what the open transaction has set since. Raises errors.Error."""
         for name, old in self._before.items():
             value = saved.now.get(name, old)
-            if self.get(name) != value:
+            if self._own(name) != value:
                 self._put(name, value)
         self._after = dict(saved.after)
 
@@ -216,8 +221,17 @@ class SessionSettings:
     def _tell(self, session: ClientSession, folded: str, value: str) -> None:
         if folded == SEARCH_PATH:
             self._path = search_path.take(session, value)
+        elif is_security_setting(folded):
+            session.context.security.assign(folded, value)
         else:
-            session.execute(_set_sql(folded, value))
+            session.execute(
+                f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"
+            )
+
+    def _own(self, folded: str) -> str:
+        """Return the session's own value, which a locked one may hide until the role changes."""
+        values = self._session().context.security.values
+        return (values.get(folded) if "." in folded else self.get(folded)) or ""
 
     def _default(self, folded: str) -> str:
         if folded in KNOWN:
@@ -257,7 +271,7 @@ class SessionSettings:
         transactions = self._session().context.connections.transactions
         transactions.check_usable()
         if transactions.explicit is not None:
-            old = self.get(folded) or ""
+            old = self._own(folded)
             self._before.setdefault(folded, old)
             if not local:
                 self._after[folded] = value
@@ -277,13 +291,12 @@ class SessionSettings:
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engines(self, folded: str) -> bool:
-        return folded in SESSION_SETTINGS or folded in OF_DUCKDB or folded == SEARCH_PATH or "." in folded
-
-
-def _set_sql(folded: str, value: str) -> str:
-    if "." in folded:
-        return f"SET VARIABLE {quote_identifier(folded)} = {quote_string(value)}"
-    return f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"
+        return (
+            folded in SESSION_SETTINGS
+            or folded in OF_DUCKDB
+            or folded == SEARCH_PATH
+            or is_security_setting(folded)
+        )
 
 
 class ConfiguredClient(PostgresClient, Protocol):

@@ -90,8 +90,11 @@ def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
         return _set_path(state, _values(words), local=local)
     if words.take("CONSTRAINTS"):
         return None
-    if words.take("SESSION", "AUTHORIZATION") or words.take("AUTHORIZATION") or words.take("ROLE"):
-        return _set_role(state, words)
+    if words.take("SESSION", "AUTHORIZATION") or words.take("AUTHORIZATION"):
+        return _set_user(state, words)
+    if words.take("ROLE"):
+        words.take_one("=", "TO")
+        return _set(state, "role", _values(words), local=local)
     if words.next is None or words.take("TRANSACTION"):
         return None
     name = _name(words)
@@ -125,9 +128,9 @@ def find_reset(state: ConfiguredClient, sql: str) -> Statement | None:
     if words.take("ALL"):
         words.finish()
         return Change("RESET", state.settings.reset_all)
-    if words.take("SESSION", "AUTHORIZATION") or words.take("ROLE"):
+    if words.take("SESSION", "AUTHORIZATION"):
         words.finish()
-        return Change("RESET", state.check_usable)
+        return Change("RESET", lambda: state.settings.reset("role"))
     name = TIME_ZONE if words.take("TIME", "ZONE") else _name(words)
     name = SEARCH_PATH if name.lower() == "schema" else name
     if not words.at_end or not state.settings.knows(name):
@@ -169,8 +172,8 @@ def get_value(state: ConfiguredClient, name: str) -> str | None:
 def set_value(state: ConfiguredClient, name: str, value: str | None, *, local: bool) -> str | None:
     """What `set_config` does; gives the new value. value: None for the default. Raises errors.Error."""
     values = None if value is None else [value]
-    if name.lower() in ("role", "session_authorization"):
-        _check_role(state, values)
+    if name.lower() == "session_authorization":
+        _check_user(state, values)
     elif name.lower() in OF_TRANSACTION:
         _set_transaction(state, name.lower(), values).run()
     elif state.settings.knows(name):
@@ -202,19 +205,21 @@ def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool)
     return _set(state, SEARCH_PATH, values, local=local)
 
 
-def _set_role(state: ConfiguredClient, words: Words) -> Statement:
-    """SET ROLE and SET SESSION AUTHORIZATION: to who is logged in already."""
+def _set_user(state: ConfiguredClient, words: Words) -> Statement:
+    """SET SESSION AUTHORIZATION: to who is logged in already."""
     if not words.take("="):
         words.take("TO")
-    _check_role(state, _values(words))
-    return Change("SET", state.check_usable)
+    _check_user(state, _values(words))
+    return Change("SET", lambda: state.settings.reset("role"))
 
 
-def _check_role(state: ConfiguredClient, values: list[str] | None) -> None:
+def _check_user(state: ConfiguredClient, values: list[str] | None) -> None:
     """Raise NotSupportedError unless the role is that of who is logged in, or none."""
     own = state.settings.get("session_authorization")
     if values is not None and values not in (["none"], [own]):
-        raise NotSupportedError("a session cannot change its role", hint="Log in as the other user.")
+        raise NotSupportedError(
+            "a session cannot change its user", hint="Use SET ROLE, or log in as the other user."
+        )
 
 
 def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | None) -> Statement:

@@ -219,8 +219,8 @@ class NodeGroups:
 
         By its node the group knows that this one finds the primary, and refuses what comes to another.
         """
-        protocol = EMBEDDED if self._may_everything(client) else client.protocol
-        return replace(client, user="", identity="", node=self._me.name, protocol=protocol)
+        protocol = EMBEDDED if self._may_everything(replace(client, role="")) else client.protocol
+        return replace(client, user="", identity="", role="", node=self._me.name, protocol=protocol)
 
     def _state(self, group: Group) -> GroupState:
         told = self._guest(group).standing() if group.is_founded else ()

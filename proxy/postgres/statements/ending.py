@@ -138,6 +138,7 @@ def _discard_all(state: ClientState) -> None:
         raise ProgrammingError("DISCARD ALL cannot run inside a transaction block", sqlstate="25001")
     state.cursors.close_all()
     deallocate_all(state)
+    state.settings.reset("role")
     state.settings.reset_all()
     drop_temporary(state)
     state.session.execute("SELECT pg_advisory_unlock_all()").close()

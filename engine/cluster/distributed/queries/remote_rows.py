@@ -234,7 +234,7 @@ class _Rewrite:
         """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
         tables = _relation_starts(text)
         placed = self._context.gateway.placed
-        analysis = None if self._target is None else analyse(text, placed)
+        analysis = None if self._target is None or self._context.is_secured else analyse(text, placed)
         for start, end in reversed(_subqueries(text)):
             query = text[start:end]
             is_closed = all(start + at in tables for at in _relation_starts(query))
@@ -256,7 +256,12 @@ class _Rewrite:
             node.parts[0].meta.get("start"): node for node in analysis.root.find_all(exp.Table) if node.parts
         }
         with context.binder.given(self._parameters) as binder:
-            rows = needed_rows(analysis, context.gateway.placed, binder, context.temporaries)
+            # Finding the needed rows would evaluate the user's conditions for hidden ones.
+            rows = (
+                {}
+                if context.is_secured
+                else needed_rows(analysis, context.gateway.placed, binder, context.temporaries)
+            )
         names = mentioned_names(analysis)
         needed = {
             ref.start: f"SELECT {needed_columns(ref.table, names)} FROM {user_table(ref.table)} WHERE {condition}"
@@ -282,6 +287,7 @@ class _Rewrite:
             return text
         if (
             "rowid" in text.lower()
+            or context.is_secured
             or unsteady_call(significant(parts.prefix.text + condition))
             or called_macro(context, condition)
         ):

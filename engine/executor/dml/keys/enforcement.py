@@ -21,6 +21,7 @@ from ....gateway.results.result import Result
 from ....parser.statement import Statement
 from ....types import Parameters
 from ...context import Context
+from ..policy_checks import unguarded
 from ..targets import WriteTargets
 from ..write_target import WriteTarget
 from .actions import Action
@@ -146,7 +147,8 @@ class _Keeper:
         found = action.statement(self._finder, context.gateway.shared(WriteTargets).of)
         if found is not None:
             wants_exact, shards = context.connections.wants_exact, context.execution.shards
-            self._change(context, *found)
+            with unguarded(context.connections):
+                self._change(context, *found)
             context.connections.wants_exact = wants_exact
             context.execution.shards = {*shards, *context.execution.shards}
 

@@ -107,6 +107,8 @@ def translated(
     Raises errors.Error.
     """
     verb = first_word(sql)
+    if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
+        return sql  # Each of its conditions is translated as a query.
     if verb in ("CREATE", "ALTER") and any(one.upper == "TABLE" for one in leading(sql, 6)):
         sql = with_types_in_full(sql)
     if verb == "PREPARE":
@@ -178,7 +180,7 @@ def _rewritten(context: Context, sql: str) -> str:
 
     catch_up(context)
     gateway = context.gateway
-    user = context.client.user or "duckraft"
+    user = context.client.current_user or "duckraft"
     found = catalog_queries.rewritten(
         sql,
         catalog_queries.Meaning(
@@ -193,6 +195,7 @@ def _rewritten(context: Context, sql: str) -> str:
             lambda name: any(
                 one.kind == "TYPE" and one.name.lower() == name for one in gateway.catalog.definitions
             ),
+            context.client.user or "duckraft",
         ),
     )
     if found is not sql and is_about_catalog(found):

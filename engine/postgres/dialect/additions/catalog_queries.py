@@ -29,6 +29,7 @@ from ....lazy import dataclass
 from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.search_path import SearchPath
+from ....parser.session_functions import CURRENT_USER, SESSION_USER
 from ....types import quote_identifier, quote_string
 from ...pg_catalog.contents import HOME
 from ...pg_catalog.functions import (
@@ -76,6 +77,7 @@ class Meaning:
     database: str = MAIN
     path: SearchPath | None = None
     has_type: Callable[[str], bool] = lambda _: False
+    session_user: str = ""
 
     @property
     def schemas_sql(self) -> str:
@@ -211,7 +213,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
     ):
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{quote_identifier(name)}")
     elif lexeme.kind is Kind.WORD and name in _USERS and before.upper() != "AS" and follows != ".":
-        yield Edit(lexeme.start, lexeme.end, quote_string(meaning.user))
+        yield Edit(lexeme.start, lexeme.end, _user(lexemes, index, meaning))
     elif (
         lexeme.kind is Kind.WORD
         and name in _WITHOUT_PARENTHESES
@@ -226,6 +228,20 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
             _constant(_WITHOUT_PARENTHESES[name], meaning) if _writes(lexemes) else call,
         )
     return index + 1
+
+
+def _user(lexemes: list[Lexeme], index: int, meaning: Meaning) -> str:
+    """Return the SQL for `current_user` or `session_user`. A definition reads it whenever it is used."""
+    is_session, head = lexemes[index].upper == "SESSION_USER", {one.upper for one in lexemes[:5]}
+    is_body = (
+        "CREATE" in head
+        and not head.isdisjoint(("VIEW", "MACRO", "FUNCTION", "TRIGGER"))
+        and "MATERIALIZED" not in head
+    )
+    before = next((one.upper for one in reversed(lexemes[:index]) if one.text != "("), "")
+    if is_body or lexemes[0].upper == "PREPARE" or before == "DEFAULT":
+        return f"coalesce(getvariable('{SESSION_USER if is_session else CURRENT_USER}'), 'duckraft')"
+    return quote_string((is_session and meaning.session_user) or meaning.user)
 
 
 def _writes(lexemes: list[Lexeme]) -> bool:

@@ -1,0 +1,57 @@
+"""The catalog stores row-level security as these immutable values. `executor/row_security` enforces it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from ..lazy import dataclass
+
+ALL = "ALL"
+COMMANDS = (ALL, "SELECT", "INSERT", "UPDATE", "DELETE")
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """Its expressions are in DuckDB's SQL, and empty if they were omitted."""
+
+    name: str
+    command: str
+    is_permissive: bool
+    roles: tuple[str, ...]
+    using: str = ""
+    check: str = ""
+
+    @property
+    def expressions(self) -> list[str]:
+        """These are the expressions that it has."""
+        return [one for one in (self.using, self.check) if one]
+
+
+@dataclass(frozen=True, slots=True)
+class RowSecurity:
+    """This is the state of one table or view. Its policies apply only while it is enabled."""
+
+    is_enabled: bool = False
+    is_forced: bool = False
+    """The policies also apply to the owner."""
+    is_invoker: bool = False
+    """The view reads its tables as the current role, instead of as its owner."""
+    policies: tuple[Policy, ...] = ()
+
+    def find(self, name: str) -> Policy | None:
+        """Return the policy of this name, whatever its case."""
+        return next((one for one in self.policies if one.name.lower() == name.lower()), None)
+
+    def replacing(self, old: Policy | None, new: Policy | None) -> RowSecurity:
+        """Add, replace or remove a policy."""
+        kept = [one for one in (*self.policies, new) if one is not None and one is not old]
+        return replace(self, policies=tuple(sorted(kept, key=lambda one: one.name)))
+
+    def with_role_names(self, names: Mapping[str, str]) -> RowSecurity:
+        """Rename the roles of the policies, and remove those that are not in the mapping."""
+        renamed = (
+            replace(one, roles=tuple(names[role] for role in one.roles if role in names))
+            for one in self.policies
+        )
+        return replace(self, policies=tuple(renamed))

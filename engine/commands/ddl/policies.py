@@ -1,0 +1,212 @@
+"""This module runs the statements that configure row-level security. All its functions raise errors.Error.
+
+A policy is stored in DuckDB's SQL with qualified names, so that it means the same in every session.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...access.policies import Policy, RowSecurity
+from ...access.policy_statements import (
+    CURRENT_USER,
+    SESSION_USER,
+    PolicyStatement,
+    SecuritySwitch,
+    invoker_option,
+    parse_policy,
+    parse_switch,
+)
+from ...access.roles import PUBLIC, RELATION, Access, Object
+from ...catalog.table_options import TableOptions
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...executor.context import Context
+from ...executor.dml.subtransactions import as_one
+from ...executor.privileges import permission
+from ...executor.remote.read_consistency import catch_up
+from ...executor.row_security.inspector import qualified_in, table_sql, without_session_values
+from ...gateway.composed import at_position
+from ...gateway.results.result import Result
+from ...parser.conjuncts import unwrapped
+from ...parser.dml import without_schema
+from ...parser.edits import Edit, blanked, edited, without_comments
+from ...parser.mentions import identifiers, keywords
+from ...parser.parameters import parameter_names
+from ...parser.session_functions import SessionValue, with_session_values
+from ...parser.statement import Statement
+from ...parser.words import Words
+from ...storage import duck
+from ...types import quote_identifier
+from .roles import change_privileges
+
+_UNSUPPORTED = {
+    "duckraft_pg": "PostgreSQL's catalog",
+    "duckraft_information": "information_schema",
+    "current_setting": "current_setting() other than with the constant name of a custom setting",
+    "getvariable": "getvariable() other than with the constant name of a custom setting",
+    "#": "positional references",
+}
+
+
+def translated(context: Context, statement: Statement) -> Statement:
+    """Apply the client's dialect and search path to the conditions of a policy, on the client's own node."""
+    parsed = parse_policy(statement.text)
+    catch_up(context)
+    pieces = [(one.offset or 0, one.text) for one in (parsed.using, parsed.check) if one is not None]
+    with at_position(None):
+        edits = [
+            Edit(at, at + len(sql), _in_duckdb(context, _find(context, parsed.table), sql))
+            for at, sql in pieces
+        ]
+    return Statement(edited(statement.text, edits))
+
+
+def _in_duckdb(context: Context, table: Object, condition: str) -> str:
+    if parameter_names(condition):
+        raise ProgrammingError("a policy cannot have parameters", sqlstate="42P02")
+    calls: dict[str, str] = {}
+
+    def shield(_: SessionValue, call: str) -> str:
+        """The dialect would replace the call by its value in this session."""
+        calls[marker := f"'duckraft session value {len(calls)}'"] = call
+        return f"lower({marker})"
+
+    query = (
+        f"SELECT 1 FROM {table_sql(table)} WHERE ({with_session_values(without_comments(condition), shield)})"
+    )
+    reader = Statement(context.resolved(context.in_duckdb(query))).reader
+    sql = reader.text[reader.lexemes[reader.find(0, "WHERE") or 0].end :]
+    for marker, call in calls.items():
+        sql = sql.replace(f"lower({marker})", call).replace(marker, call)
+    return sql
+
+
+def create_invoker_view(context: Context, statement: Statement) -> Result | None:
+    """Run a CREATE VIEW … WITH (security_invoker), or return None if it has no such option."""
+    words, reader = (
+        Words(statement.text, "CREATE VIEW name WITH (security_invoker = true) AS query"),
+        statement.reader,
+    )
+    if (at := reader.find(0, "WITH", "AS")) is None or reader.word(at) != "WITH":
+        return None
+    words.index = at + 1
+    is_invoker, name = invoker_option(words), ".".join(map(quote_identifier, statement.name))
+    with as_one(context):
+        result = context.run(
+            blanked(statement.text, [(words.lexemes[at].start, words.lexemes[words.index - 1].end)])
+        )
+        if not statement.is_temporary:  # A temporary view always runs as the current role.
+            context.run(f"ALTER VIEW {name} SET (security_invoker = {is_invoker})").close()
+    return result
+
+
+def change_row_security(context: Context, statement: Statement) -> Result:
+    """Run a statement about a policy, or one that switches row-level security."""
+    parsed = (
+        parse_policy(statement.text) if statement.object_kind == "POLICY" else parse_switch(statement.text)
+    )
+    tag = f"{statement.verb} {'POLICY' if isinstance(parsed, PolicyStatement) else parsed.kind}"
+
+    def changed(access: Access) -> Access:
+        table = _find(context, parsed.table)
+        role = context.gateway.access.restricted_role(context.client)
+        if role is not None and not access.owns(role.name, table):
+            raise ProgrammingError(f'must be owner of "{table[2]}"', sqlstate="42501")
+        security = access.row_security.get(table, RowSecurity())
+        if isinstance(parsed, SecuritySwitch):
+            for field in parsed.fields:
+                _check_kind(context, table, is_for_views=field == "is_invoker")
+            return access.with_row_security(
+                table, replace(security, policies=security.policies, **parsed.fields)
+            )
+        _check_kind(context, table, is_for_views=False)
+        return access.with_row_security(table, _with_policy(context, table, security, parsed))
+
+    try:
+        change_privileges(context, statement, changed)
+    except ProgrammingError as error:
+        if not parsed.if_exists or error.sqlstate not in ("42P01", "42704"):
+            raise
+        context.notices.append(Notice(f"{error.message}, skipping"))
+    return Result((), tag)
+
+
+def _find(context: Context, name: tuple[str, ...]) -> Object:
+    gateway = context.gateway
+    if name[1:] and name[-2].lower() == "public" and not gateway.has_schema("public"):
+        name = ("main", name[-1])
+    if gateway.is_elsewhere(name) or (len(name) == 1 and name[0].lower() in context.temporaries):
+        raise NotSupportedError("row-level security is not supported for temporary or attached tables")
+    schema, last = gateway.schema_and_name(name)
+    if (table := (RELATION, schema.lower(), last.lower())) not in gateway.catalog.objects():
+        raise ProgrammingError(f'relation "{".".join(name)}" does not exist', sqlstate="42P01")
+    return table
+
+
+def _check_kind(context: Context, relation: Object, *, is_for_views: bool) -> None:
+    catalog, key = context.gateway.catalog, relation[1:]
+    has_rows = (
+        catalog.listed_table(*key) is not None or catalog.options.get(key, TableOptions()).is_incremental
+    )
+    if has_rows == is_for_views or catalog.sequence(*key) is not None:
+        raise ProgrammingError(
+            f'"{key[1]}" is not a {"view" if is_for_views else "table or materialized view"}',
+            sqlstate="42809",
+            hint="Tables and materialized views have policies, and views have the option security_invoker.",
+        )
+
+
+def _with_policy(
+    context: Context, table: Object, security: RowSecurity, parsed: PolicyStatement
+) -> RowSecurity:
+    old, taken = security.find(parsed.name), parsed.name if parsed.verb == "CREATE" else parsed.new_name
+    if old is None and parsed.verb != "CREATE":
+        raise ProgrammingError(
+            f'policy "{parsed.name}" for table "{table[2]}" does not exist', sqlstate="42704"
+        )
+    if security.find(taken) is not None:
+        raise ProgrammingError(f'policy "{taken}" for table "{table[2]}" already exists', sqlstate="42710")
+    if parsed.verb == "DROP":
+        return security.replacing(old, None)
+    new = old or Policy(parsed.name, parsed.command, parsed.is_permissive, (PUBLIC,))
+    if parsed.using and new.command == "INSERT":
+        raise ProgrammingError("only WITH CHECK expression allowed for INSERT", sqlstate="42601")
+    if parsed.check and new.command in ("SELECT", "DELETE"):
+        raise ProgrammingError("WITH CHECK cannot be applied to SELECT or DELETE", sqlstate="42601")
+    own = {CURRENT_USER: context.client.current_user, SESSION_USER: context.client.user}
+    roles = tuple(dict.fromkeys(own.get(name, name).lower() for name in parsed.roles))
+    context.gateway.catalog.access.check_grantees(roles)
+    with at_position(None):
+        using = _stored(context, table, parsed.using.text) if parsed.using else new.using
+        check = _stored(context, table, parsed.check.text) if parsed.check else new.check
+    new = replace(new, name=parsed.new_name or new.name, roles=roles or new.roles, using=using, check=check)
+    return security.replacing(old, new)
+
+
+def _stored(context: Context, table: Object, condition: str) -> str:
+    """Check a condition, and return it as the catalog keeps it."""
+    sql = qualified_in(context.gateway, without_schema(unwrapped(without_comments(condition)), *table[1:]))
+    if keywords(sql).isdisjoint(("SELECT", "FROM")):
+        sql = _without_qualifier(sql, table[2])
+    bindable = without_session_values(sql)
+    if found := identifiers(bindable) & _UNSUPPORTED.keys():
+        raise NotSupportedError(f"a policy cannot use {_UNSUPPORTED[min(found)]}")
+    query = f"SELECT ({bindable}) FROM {table_sql(table)} WHERE ({bindable})"
+    permission.check(context, Statement(query))
+    if any(one.name[-1].lower() == "columns" for one in Statement(query).references.names):
+        raise NotSupportedError("a policy cannot use COLUMNS()", hint="Name each column.")
+    with context.gateway.asking(about_rows=False) as connection:
+        kind = duck.rows(connection, f"DESCRIBE {query}")[0][1]
+    if kind not in ("BOOLEAN", '"NULL"'):
+        raise ProgrammingError(
+            f"the condition of a policy must be of type BOOLEAN, not {kind}", sqlstate="42804"
+        )
+    return sql
+
+
+def _without_qualifier(condition: str, table: str) -> str:
+    """Remove the table's name before its columns, so that the condition survives an alias or a rename."""
+    lexemes = Statement(condition).lexemes
+    names = ["", *(one.identifier.lower() for one in lexemes)]
+    starts = (at for at in range(len(lexemes)) if names[at] != "." and names[at + 1 : at + 3] == [table, "."])
+    return edited(condition, (Edit(lexemes[at].start, lexemes[at + 1].end, "") for at in starts))

@@ -1,0 +1,56 @@
+"""This is EXPLAIN for a statement under row-level security. It shows the rewritten text and the routes by shard key.
+
+Estimates, join orders, pruning by statistics and scan counts all depend on hidden rows, so it shows none of them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from ..errors import NotSupportedError
+from ..executor.context import Context
+from ..executor.row_security.enforcement import Secured
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.locking import without_row_locks
+from ..parser.statement import Statement
+from ..planner.analysis import analyse
+from ..planner.conditions import collect
+from ..planner.explain import Values
+from ..planner.route import routers
+from .explain import discard_rows, routes_result, told
+
+
+def explain_secured(
+    context: Context, explain: Statement, secured: Secured, run: Callable[[], Result]
+) -> Result:
+    """Explain a rewritten statement. run: executes it, for ANALYZE. Raises errors.Error."""
+    context.connections.transactions.check_usable()
+    sql = secured.statement.text.strip()
+    analysis = analyse(without_row_locks(sql), context.gateway.placed)
+    found = {} if analysis is None else routers(analysis, collect(analysis, context.collations.has))
+    routes = [router.route(secured.parameters) for router in found.values()]
+    if explain.kind is StatementKind.EXPLAIN_ROUTE:
+        return routes_result(
+            [(one.table.name, shard, None, None, one.reason) for one in routes for shard in one.shards]
+        )
+    if explain.explain.format not in ("text", "json"):
+        raise NotSupportedError(
+            "this format of EXPLAIN is not supported with row-level security", hint="Use TEXT or JSON."
+        )
+    shards = [
+        f"{one.table.name}: {len(one.shards)} of {one.table.strategy.shard_count} shards" for one in routes
+    ]
+    values: Values = {"tier": "other", "statement": sql, "routes": shards}
+    lines = [
+        "row-level security (the plan is hidden)",
+        *(f"  {line}" for line in (*sql.splitlines(), *shards)),
+    ]
+    if explain.explain.analyze:
+        start_s = time.perf_counter()
+        result = run()
+        values["rows"] = max(discard_rows(result), result.rowcount)
+        values["execution_ms"] = round((time.perf_counter() - start_s) * 1000, 3)
+        lines.append(f"  total: {values['rows']:,} rows in {values['execution_ms']:,.1f} ms")
+    return told(lines, values, explain.explain)

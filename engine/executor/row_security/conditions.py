@@ -1,0 +1,172 @@
+"""This module combines a role's policies into conditions, as PostgreSQL does, and supplies their session values.
+
+Session values become parameters, so that all tenants share one text and one plan. In `tenant = f(session value)` the
+whole right side does, which lets the planner route and prune by it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import count
+from uuid import UUID
+
+from ...access.policies import ALL, RowSecurity
+from ...access.roles import NO_USER
+from ...cache import BoundedCache
+from ...errors import ProgrammingError
+from ...gateway.gateway import Gateway
+from ...lazy import dataclass
+from ...parser.conjuncts import conjuncts, unwrapped
+from ...parser.edits import with_parameters_replaced
+from ...parser.lexer import Kind
+from ...parser.reader import Reader
+from ...parser.session_functions import CURRENT_USER, SESSION_USER, SessionValue, with_session_values
+from ...storage import duck
+from ...types import quote_string
+
+PREFIX = "duckraft_session_"
+"""The names of the parameters begin with this."""
+
+_CACHED_VALUES = 50_000
+_PURE_WORDS = frozenset({"CAST", "TRY_CAST", "AS", "NULL", "NULLIF", "COALESCE", "LOWER", "UPPER", "TRIM"})
+_PURE_SYMBOLS = frozenset({"(", ")", ",", "::", "||", "->", "->>"})
+_PLAIN_TYPES = frozenset({"SMALLINT", "INTEGER", "BIGINT", "VARCHAR", "UUID"})
+_TYPE_WORDS = _PLAIN_TYPES | {"INT", "INT2", "INT4", "INT8", "TEXT", "JSON"}
+
+Value = str | int | UUID | None
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """A row must satisfy it. policy: the name of the restrictive policy that it comes from, if any."""
+
+    sql: str
+    policy: str = ""
+    equality: tuple[str, str] | None = None
+    """If it only compares a column to a parameter, these are their names."""
+
+
+def applicable(
+    security: RowSecurity, roles: frozenset[str], command: str, *, is_new: bool
+) -> list[Condition]:
+    """Return the stored conditions for the old or new rows of a command. Without a permissive policy no row passes."""
+    found = [
+        (policy, sql)
+        for policy in security.policies
+        if policy.command in (ALL, command)
+        and not roles.isdisjoint(policy.roles)
+        and (sql := (is_new and policy.check) or policy.using)
+    ]
+    permissive = [sql for policy, sql in found if policy.is_permissive]
+    if not permissive:
+        return [Condition("false")]
+    restrictive = [Condition(sql, policy.name) for policy, sql in found if not policy.is_permissive]
+    if any(sql.lower() == "true" for sql in permissive):
+        return restrictive
+    return [Condition(" OR ".join(f"({sql})" for sql in permissive)), *restrictive]
+
+
+def all_of(conditions: Iterable[Condition]) -> str:
+    """Return their conjunction."""
+    parts = (one.sql if one.equality else f"({one.sql})" for one in conditions)
+    return " AND ".join(dict.fromkeys(parts)) or "true"
+
+
+def literal(value: Value) -> str:
+    """Return the SQL of a parameter's value."""
+    if value is None or isinstance(value, int):
+        return "NULL" if value is None else f"({value})"
+    return quote_string(value) if isinstance(value, str) else f"CAST('{value}' AS UUID)"
+
+
+@dataclass(frozen=True, slots=True)
+class _Computed:
+    """It is an expression of these parameters alone."""
+
+    sql: str
+    inputs: tuple[str, ...]
+
+
+class SessionParameters:
+    """It names the parameters of a database's policies and computes their values. It is safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._numbers = count()
+        self._names: dict[SessionValue | _Computed, str] = {}
+        self._sources: dict[str, SessionValue | _Computed] = {}
+        self._values: BoundedCache[tuple[Value, ...], tuple[Value]] = BoundedCache(_CACHED_VALUES)
+
+    def parameterized(self, stored: Condition) -> list[Condition]:
+        """Split a condition into its conjuncts, with parameters for session values. Raises errors.Error."""
+        sql = with_session_values(stored.sql, lambda value, _: f"CAST(${self._name(value)} AS VARCHAR)")
+        return [self._equality(one, stored.policy) or Condition(one, stored.policy) for one in conjuncts(sql)]
+
+    def value(self, name: str, setting: Callable[[str], str | None]) -> Value:
+        """Return the value of a parameter in a session. Raises errors.Error."""
+        source = self._sources.get(name)
+        if source is None:
+            raise ProgrammingError(f"there is no parameter ${name}", sqlstate="42P02")
+        if isinstance(source, SessionValue):
+            return _read(source, setting(source.name))
+        inputs = {one: self.value(one, setting) for one in source.inputs}
+        if (known := self._values.get(key := (name, *inputs.values()))) is None:
+            known = self._values[key] = (self._evaluate(source.sql, inputs),)
+        return known[0]
+
+    def _name(self, source: SessionValue | _Computed) -> str:
+        name = self._names.setdefault(source, f"{PREFIX}{next(self._numbers)}")
+        self._sources[name] = source
+        return name
+
+    def _equality(self, sql: str, policy: str) -> Condition | None:
+        reader = Reader(sql)
+        signs = [
+            one
+            for one, depth in zip(reader.lexemes, reader.depths, strict=True)
+            if (one.text, depth) == ("=", 0)
+        ]
+        if len(signs) != 1:
+            return None
+        sides = unwrapped(sql[: signs[0].start]), unwrapped(sql[signs[0].end :])
+        for column, other in (sides, sides[::-1]):
+            name = Reader(column)
+            if name.end == 1 and (names := name.names(0, 1)) and (computed := self._computed(other)):
+                parameter = self._name(computed)
+                return Condition(f"{column} = ${parameter}", policy, (names[0].lower(), parameter))
+        return None
+
+    def _computed(self, sql: str) -> _Computed | None:
+        """Recognize an expression whose value depends on nothing but session values, and survives Python."""
+        reader = Reader(sql)
+        for at, one in enumerate(reader.lexemes):
+            is_type = one.upper in _TYPE_WORDS and (
+                reader.word(at - 1) == "AS" or reader.symbol(at - 1) == "::"
+            )
+            is_pure = one.upper in _PURE_WORDS and (
+                one.upper in ("AS", "NULL") or reader.symbol(at + 1) == "("
+            )
+            is_value = one.kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
+            if not (is_type or is_pure or is_value or one.text in _PURE_SYMBOLS):
+                return None
+        inputs = tuple(one.text[1:] for one in reader.lexemes if one.kind is Kind.PARAMETER)
+        is_plain = (
+            inputs and self._evaluate(f"system.main.typeof({sql})", dict.fromkeys(inputs)) in _PLAIN_TYPES
+        )
+        return _Computed(sql, inputs) if is_plain else None
+
+    def _evaluate(self, sql: str, inputs: dict[str, Value]) -> Value:
+        query = f"SELECT {with_parameters_replaced(sql, lambda name: literal(inputs[name]))}"
+        with self._gateway.asking(about_rows=False) as connection:
+            value: Value = duck.rows(connection, query)[0][0]
+        return value
+
+
+def _read(source: SessionValue, value: str | None) -> str | None:
+    if value is None and source.is_required:
+        raise ProgrammingError(
+            f'unrecognized configuration parameter "{source.name}"',
+            sqlstate="42704",
+            hint=f"A row-level security policy reads it. Run SET {source.name} = '…' first.",
+        )
+    return NO_USER if value is None and source.name in (CURRENT_USER, SESSION_USER) else value

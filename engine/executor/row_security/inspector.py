@@ -1,0 +1,203 @@
+"""An `Inspector` answers the rewriter's questions about names, privileges and DuckDB's reading of a text.
+
+The answers are cached by the shape of the text, for one version of the catalog. Its methods raise errors.Error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from typing import Any, TypeVar, cast
+
+from ...access.native import native_names
+from ...access.principal import RolePrincipal
+from ...access.rights import Right
+from ...access.roles import RELATION, Object
+from ...cache import BoundedCache
+from ...catalog.model import Definition
+from ...errors import NotSupportedError
+from ...gateway.gateway import Gateway
+from ...parser.bodies import qualified, view_query
+from ...parser.mentions import references_in
+from ...parser.names import folded
+from ...parser.references import Reference
+from ...parser.session_functions import with_session_values
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import quote_identifier
+from ..context import Context
+from ..privileges.checker import temporary_view_texts
+from ..privileges.kinds import check_statement
+from ..privileges.object_checks import Judge
+from ..privileges.permission import shape_of
+from ..privileges.uses import Name, Trace, uses_of_query
+from . import clauses
+
+_T = TypeVar("_T")
+_CACHED_ANSWERS = 8192
+_LONGEST_KEY = 20_000
+
+
+class _Answers(BoundedCache[Hashable, Any]):
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__(_CACHED_ANSWERS)
+
+
+def table_sql(table: Object) -> str:
+    """Return the name of a table, which no CTE can hide."""
+    return f"{quote_identifier(table[1])}.{quote_identifier(table[2])}"
+
+
+def without_session_values(condition: str) -> str:
+    """Return a stored condition as DuckDB can bind it."""
+    return with_session_values(condition, lambda *_: "CAST(NULL AS VARCHAR)")
+
+
+def qualified_in(gateway: Gateway, sql: str, schema: str = "main") -> str:
+    """Qualify the relations of a definition in a schema, so that the CTEs of a statement cannot hide them."""
+    objects, path = gateway.catalog.objects(), (schema.lower(), "main")
+    return qualified(
+        sql, lambda name: next((one for one in path if (RELATION, one, name.lower()) in objects), "")
+    )
+
+
+class Inspector:
+    """It serves one statement of a session, whose current role is `role`."""
+
+    def __init__(self, context: Context, role: str) -> None:
+        self._context = context
+        self._gateway = gateway = context.gateway
+        self._catalog = gateway.catalog
+        self.access = self._catalog.access
+        self.role = role
+        has_own_names = context.temporaries or context.has_own_macros
+        self._answers = _Answers(gateway) if has_own_names else gateway.shared(_Answers)
+        self._ctes: set[str] = set()
+
+    def cached(self, key: Hashable, compute: Callable[..., _T], *arguments: Any) -> _T:
+        """Return the result of a function, which must depend on nothing but the key, the role and the catalog."""
+        if isinstance(key, str) and len(key) > _LONGEST_KEY:
+            return compute(*arguments)
+        full_key = compute.__name__, key, self.role, self._catalog.version
+        if (known := self._answers.get(full_key)) is None:
+            known = (compute(*arguments),)
+            if self.is_current:
+                self._answers[full_key] = known
+        return cast("_T", known[0])
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the catalog is still the one that it began with."""
+        return self._gateway.catalog.version == self._catalog.version
+
+    def trace(self, statement: Statement) -> Trace:
+        """Check the privileges for a statement, and return what it uses."""
+        trace = self.cached(shape_of(statement.text), self._trace, statement)
+        self._ctes |= trace.ctes
+        return trace
+
+    def _trace(self, statement: Statement) -> Trace:
+        principal, trace = (
+            RolePrincipal(self.access, self.role, self._gateway.access.allow_files),
+            Trace(self.role),
+        )
+        check_statement(self._context, principal, statement, trace)
+        return trace
+
+    def body_trace(self, role: str, query: str) -> Trace:
+        """Do the same for a query that becomes a part of the statement, and runs as a role."""
+        trace = self.cached((role, query), self._body_trace, role, query)
+        self._ctes |= trace.ctes
+        if trace.protected:
+            self._check_not_hidden(trace, set())
+        return trace
+
+    def _body_trace(self, role: str, query: str) -> Trace:
+        principal, trace = RolePrincipal(self.access, self.role), Trace(self.role)
+        with self._gateway.asking(about_rows=False) as connection:
+            judge = Judge(
+                self._gateway, connection, native_names(), principal, lambda _: Right.MONITOR, trace=trace
+            )
+            judge.check_as(role, uses_of_query(connection, query))
+        return trace
+
+    def policy_trace(self, role: str, table: Object, condition: str) -> Trace:
+        """Do the same for a stored condition, and ensure that the statement cannot change what its names mean."""
+        trace, names = self.cached((role, table, condition), self._policy_trace, role, table, condition)
+        self._check_not_hidden(trace, names)
+        return trace
+
+    def _policy_trace(self, role: str, table: Object, condition: str) -> tuple[Trace, set[str]]:
+        sql = without_session_values(condition)
+        # A column that the table lacks would bind to one of the user's query.
+        self._describe(f"SELECT 1 FROM {table_sql(table)} WHERE {sql}")
+        names = {table[2], *(one.name[-1].lower() for one in references_in(f"SELECT {sql}").names)}
+        return self._body_trace(role, f"SELECT {sql}"), names
+
+    def _check_not_hidden(self, trace: Trace, names: set[str]) -> None:
+        context = self._context
+        own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}
+        relations = {table[2] for _, table, _ in trace.relations}
+        hidden = {name.lower() for name in own} & (relations | names)
+        if self.calls_macro(trace):  # DuckDB binds its body where it is called.
+            hidden |= self._ctes & relations
+        if hidden:
+            raise NotSupportedError(
+                f'a temporary object or CTE hides "{min(hidden)}", which row-level security needs',
+                hint="Give it another name.",
+            )
+
+    def is_simple(self, sql: str, verb: str) -> bool:
+        """Return `clauses.is_simple`."""
+        return self.cached(shape_of(sql), self._is_simple, sql, verb)
+
+    def _is_simple(self, sql: str, verb: str) -> bool:
+        with self._gateway.asking(about_rows=False) as connection:
+            return clauses.is_simple(connection, sql, verb)
+
+    def calls_macro(self, trace: Trace) -> bool:
+        """Return whether a text calls a macro of the database."""
+        return any(map(self._gateway.has_macro, trace.functions))
+
+    def relation(self, name: Name) -> Object | None:
+        """Return the table or view of the database that a name would mean."""
+        if self._is_temporary(name) or self._gateway.is_elsewhere(name):
+            return None
+        schema, last = self._gateway.schema_and_name(name)
+        return RELATION, schema.lower(), last.lower()
+
+    def _is_temporary(self, name: Name) -> bool:
+        return folded(name[-1]) in self._context.temporaries and (len(name) == 1 or name[0].lower() == "temp")
+
+    def temporary_view(self, name: Name) -> str | None:
+        """Return the query of the session's temporary view that a name means, unless it uses other temporaries."""
+        texts = temporary_view_texts(self._context, name[-1]) if self._is_temporary(name) else []
+        query = view_query(texts[0]) if len(texts) == 1 else None
+        if query is None or any(self._is_temporary(one.name) for one in references_in(query).names):
+            return None
+        return self.qualified(query, "main")
+
+    def view(self, relation: Object) -> Definition | None:
+        """Return the definition of a view."""
+        return self._definition("VIEW", *relation[1:])
+
+    def macro(self, call: Reference) -> Definition | None:
+        """Return the definition of the macro that is called."""
+        if not self._gateway.has_macro(call.name[-1].lower()):
+            return None
+        schema, name = ("main", *call.name)[-2:]
+        return self._definition("MACRO TABLE" if call.is_source else "MACRO", schema.lower(), name.lower())
+
+    def _definition(self, *key: str) -> Definition | None:
+        return next((one for one in self._catalog.definitions if one.key == key), None)
+
+    def qualified(self, query: str, schema: str) -> str:
+        """Return `qualified_in`."""
+        return self.cached((query, schema), qualified_in, self._gateway, query, schema)
+
+    def column_types(self, relation: Object) -> dict[str, str]:
+        """Return the types of a relation's columns, by lowercase name."""
+        return self.cached(relation, self._describe, f"FROM {table_sql(relation)}")
+
+    def _describe(self, query: str) -> dict[str, str]:
+        with self._gateway.asking(about_rows=False) as connection:
+            return {name.lower(): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}

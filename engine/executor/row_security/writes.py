@@ -1,0 +1,141 @@
+"""This module decides which conditions the rows of a write must meet, and when they need no check."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from ...access.rights import TableRight
+from ...access.roles import Object
+from ...catalog.model import Table
+from ...gateway.columns import described_columns
+from ...gateway.connections.row_guard import Check, RowGuard
+from ...gateway.gateway import Gateway
+from ...lazy import dataclass
+from ...parser.classify import ROW_WRITES
+from ...parser.lexer import significant
+from ...parser.mentions import identifiers
+from ...parser.statement import Statement
+from ...parser.value_rows import rows_in
+from ..privileges.uses import Trace
+from .conditions import Condition, Value, all_of
+from .rewriter import Rewriter, unsupported
+
+_MAX_INSPECTED_CHARACTERS = 100_000
+
+
+@dataclass(frozen=True, slots=True)
+class ListedValues:
+    """An INSERT passes its policies if each of these values is that of a session parameter."""
+
+    parameter: str
+    literals: frozenset[str]
+    user_parameters: frozenset[str]
+
+    def match(self, expected: Value, given: Callable[[str], object]) -> bool:
+        """Return whether they certainly are. given: returns the value of one of the user's parameters."""
+        values = [*self.literals, *map(given, self.user_parameters)]
+        return expected is not None and all(
+            type(one) in (str, type(expected)) and str(one) == str(expected) for one in values
+        )
+
+
+def guards_of(
+    gateway: Gateway, rewriter: Rewriter, statement: Statement, trace: Trace
+) -> dict[Object, RowGuard]:
+    """Return the guards for the tables that a rewritten statement writes. Raises errors.Error."""
+    verbs = {one.kind.name for one in (statement, *statement.nested_writes) if one.kind in ROW_WRITES}
+    guards = {}
+    for key in trace.protected if verbs else ():
+        commands = {right for role, one, right in trace.relations if (role, one) == (trace.role, key)}
+        table = gateway.placed.tables.get(key[1:])
+        if table is None or (commands <= {TableRight.SELECT} and key not in trace.inspected):
+            continue
+        guard = _guard(rewriter, key, trace, verbs, commands)
+        if rewriter.filters_target:
+            guard = replace(guard, filters={statement.verb: ""})
+            if statement.verb == "DELETE" or _keeps_conditions(gateway, table, statement, rewriter, trace):
+                continue
+        if not table.is_distributed and any(
+            name in identifiers(guard.text) for _, name in gateway.catalog.grouped
+        ):
+            hint = "The policy reads a distributed table. Distribute this table, too."
+            raise unsupported("this write", key, hint)
+        guards[key] = guard
+    return guards
+
+
+def _guard(
+    rewriter: Rewriter, table: Object, trace: Trace, verbs: set[str], commands: set[TableRight]
+) -> RowGuard:
+    def checks(command: str, *, is_new: bool = False) -> tuple[Check, ...]:
+        return _checks(rewriter.conditions(trace.role, table, command, is_new=is_new))
+
+    readable = checks("SELECT") if table in trace.inspected else ()
+    changes = [one for one in (TableRight.UPDATE, TableRight.DELETE) if one in commands]
+    filters = {str(one): all_of(rewriter.visible(table, trace, one)) for one in changes if one in verbs}
+    old, new = dict[str, tuple[Check, ...]](), dict[str, tuple[Check, ...]]()
+    if "MERGE" in verbs or ("INSERT" in verbs and TableRight.UPDATE in commands):
+        filters["MERGE"] = all_of(rewriter.conditions(trace.role, table, "SELECT"))
+        old = {str(one): checks(one) for one in changes}
+    if TableRight.UPDATE in commands:
+        new["UPDATE"] = checks("UPDATE", is_new=True) + readable
+    if TableRight.INSERT in commands:
+        is_unread = verbs == {"MERGE"} and not trace.returns_rows
+        new["INSERT"] = checks("INSERT", is_new=True) + (() if is_unread else readable)
+    return RowGuard(filters, old, new)
+
+
+def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
+    return tuple(Check(one.sql, one.policy) for one in conditions)
+
+
+def _keeps_conditions(
+    gateway: Gateway, table: Table, update: Statement, rewriter: Rewriter, trace: Trace
+) -> bool:
+    """Return whether the old rows of an UPDATE meet the conditions on new ones, and it assigns none of their
+    columns."""
+    (key,), parts = trace.protected, update.change
+    old = {one.sql for one in rewriter.visible(key, trace, "UPDATE")}
+    new = {one.sql for one in rewriter.conditions(trace.role, key, "UPDATE", is_new=True)}
+    if parts is None or not new <= old:
+        return False
+    changed = {*(parts.clauses[0].columns or ()), *described_columns(gateway, table).generated, table.name}
+    return identifiers(" ".join(old)).isdisjoint(map(str.lower, changed))
+
+
+def listed_values(
+    gateway: Gateway, rewriter: Rewriter, statement: Statement, trace: Trace
+) -> Sequence[ListedValues] | None:
+    """Return what decides whether an INSERT of constants passes its policies, or None if only a check can tell."""
+    is_short = statement.verb == "INSERT" and len(statement.text) < _MAX_INSPECTED_CHARACTERS
+    rows = rows_in(statement.head_and_returning[0]) if is_short else None
+    table = None if rows is None else gateway.find_placed(rows.parts.name)
+    if rows is None or table is None or {one[1:] for one in trace.protected} != {table.key}:
+        return None
+    (key,), insertable = trace.protected, described_columns(gateway, table).insertable
+    names = [name.lower() for name in rows.parts.columns or (one.column.name for one in insertable)]
+    exact = {
+        one.name.lower() for one in table.columns if one.type in ("INTEGER", "BIGINT", "VARCHAR", "UUID")
+    }
+    conditions = rewriter.conditions(trace.role, key, "INSERT", is_new=True)
+    found = []
+    for one in conditions + (
+        rewriter.conditions(trace.role, key, "SELECT") if key in trace.inspected else []
+    ):
+        if (
+            one.equality is None
+            or one.equality[0] not in exact.intersection(names)
+            or len(names) != len(rows.values)
+        ):
+            return None
+        cells = set(rows.values[at := names.index(one.equality[0])])
+        if rows.casts[at] or not all(
+            cell[0] in "$'" or (cell.isdecimal() and cell[0] != "0") for cell in cells
+        ):
+            return None
+        literals = frozenset(significant(cell)[0].value for cell in cells if cell[0] != "$")
+        found.append(
+            ListedValues(one.equality[1], literals, frozenset(one[1:] for one in cells if one[0] == "$"))
+        )
+    return found

@@ -1,0 +1,182 @@
+"""A session's `role`, `row_security` and custom settings such as `app.tenant` decide what it may see.
+
+A connection pool changes them for each request, so a change does not involve DuckDB. Custom settings are copied into
+DuckDB's variables only before a statement that may read those. Each use checks the role's membership and applies locked
+settings, so nothing that a session stores here can give it more than the catalog allows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...errors import NotSupportedError, ProgrammingError
+from ...parser.configuration import Configuration
+from ...parser.session_functions import CURRENT_USER, SESSION_USER
+from ...parser.setting_values import boolean
+from ...settings import Setting
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from ..remote.read_consistency import catch_up
+
+if TYPE_CHECKING:
+    from ...catalog.model import Catalog
+    from ...transactions.transaction import Transaction
+    from ..context import Context
+
+ROLE, ROW_SECURITY, NO_ROLE = "role", "row_security", "none"
+DEFAULTS = {ROLE: NO_ROLE, ROW_SECURITY: "on"}
+_ROW_SECURITY = Setting(ROW_SECURITY, "on", boolean())
+
+
+def is_security_setting(name: str) -> bool:
+    """Return whether a lowercase name is one of these settings."""
+    return "." in name or name in DEFAULTS
+
+
+def variable_sql(name: str, value: str | None) -> str:
+    """Return the statement that gives a variable a text, or removes it."""
+    variable = f"VARIABLE {quote_identifier(name)}"
+    return f"RESET {variable}" if value is None else f"SET {variable} = {quote_string(value)}"
+
+
+class SecuritySettings:
+    """These belong to one session. All names are in lowercase."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self.values: dict[str, str | None] = {}
+        """The session has set these, or removed them again."""
+        self.variables: dict[str, str | None] = {}
+        """DuckDB's variables have these values."""
+        self.local_in: Transaction | None = None
+        """This transaction has used SET LOCAL."""
+        self._outer: dict[str, str | None] = {}
+        self._definitions: tuple[Catalog | None, bool] = (None, False)
+        self._unread = {CURRENT_USER, SESSION_USER}
+        """Every user has these, so they become variables only once a text has named them."""
+
+    def get(self, name: str) -> str | None:
+        """Return the value in force."""
+        value = self._locked().get(name, self.values.get(name))
+        return DEFAULTS.get(name) if value is None else value
+
+    def checked(self, name: str, value: str) -> str:
+        """Return the canonical form of a value. Raises ProgrammingError if the session may not set it."""
+        if name == ROW_SECURITY:
+            return _ROW_SECURITY.checked(value)
+        if name != ROLE:
+            self.check_unlocked(name)
+            return value
+        control, client = self._context.gateway.access, replace(self._context.client, role=value.lower())
+        if client.role != NO_ROLE and not control.may_assume(client):
+            catch_up(self._context)
+            if control.rules.find(value) is None:
+                raise ProgrammingError(f'role "{value}" does not exist', sqlstate="22023")
+            control.current_role(client)
+        return client.role
+
+    def check_unlocked(self, name: str) -> None:
+        """Raise ProgrammingError (42501) for a locked setting. Another node may repeat one, to no effect."""
+        if name in self._locked() and not self._context.client.node:
+            raise ProgrammingError(
+                f'permission denied to set parameter "{name}"',
+                sqlstate="42501",
+                detail="Its value is locked for this role.",
+            )
+
+    def assign(self, name: str, value: str | None) -> None:
+        """Store a value."""
+        if name == ROLE and name not in self.values and value in (None, NO_ROLE):
+            return  # A primary of an earlier release would not know this setting.
+        self.values[name] = value
+        if name == ROLE:
+            role = "" if value is None or value == NO_ROLE else value.lower()
+            self._context.client = replace(self._context.client, role=role)
+
+    def run(self, parsed: Configuration) -> None:
+        """Run a SET or RESET. Raises errors.Error."""
+        name, transaction = parsed.name, self._context.connections.transactions.explicit
+        if parsed.scope == "GLOBAL":
+            raise NotSupportedError(
+                f'"{name}" can only be set for a session', hint="ALTER ROLE … SET gives a role a default."
+            )
+        if parsed.resets:
+            value = self._context.initial_settings.get(name)
+        elif parsed.constant is None:
+            raise ProgrammingError(
+                f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'"
+            )
+        else:
+            value = self.checked(name, parsed.constant)
+        if parsed.scope != "LOCAL":
+            self._outer.pop(name, None)
+        elif transaction is None:
+            raise ProgrammingError(
+                "SET LOCAL can only be used in transaction blocks", sqlstate="25P01", hint="Run BEGIN first."
+            )
+        else:
+            self.local_in = transaction
+            self._outer.setdefault(name, self.values.get(name))
+        self.assign(name, value)
+
+    def expire_local(self) -> None:
+        """Undo SET LOCAL if its transaction has ended."""
+        if self.local_in is not None and self.local_in is not self._context.connections.transactions.explicit:
+            self.local_in = None
+            while self._outer:
+                self.assign(*self._outer.popitem())
+
+    @contextmanager
+    def as_role(self, name: str) -> Iterator[None]:
+        """Run the statements of the block as a role."""
+        before = self.values.get(ROLE)
+        self.assign(ROLE, name)
+        try:
+            yield
+        finally:
+            self.assign(ROLE, before)
+
+    def read_variable(self, name: str) -> None:
+        """Take over the result of a SET VARIABLE that DuckDB has run. Raises errors.Error."""
+        sql = f"SELECT CAST(system.main.getvariable({quote_string(name)}) AS VARCHAR)"
+        ((self.variables[name],),) = duck.rows(self._context.connections.gateway, sql)
+        self.assign(name, self.variables[name])
+
+    def prepare_for(self, sql: str) -> None:
+        """Update DuckDB's variables if a text may read them, also through a view or macro. Raises errors.Error."""
+        context = self._context
+        if not (self.values or context.client.user):
+            return
+        if self._definitions[0] is not (catalog := context.gateway.catalog):
+            texts = [one.sql for one in catalog.definitions if _reads_variables(one.sql)]
+            self._definitions = catalog, bool(texts)
+            self._unread = {name for name in self._unread if not any(name in text for text in texts)}
+        if _reads_variables(sql):
+            self._unread = {name for name in self._unread if name not in sql}
+        elif not (self._definitions[1] or context.has_own_state):
+            return
+        self._update_variables()
+
+    def _update_variables(self) -> None:
+        connections = self._context.connections
+        for name in (
+            {*self.values, *self.variables, *self._locked()}
+            - DEFAULTS.keys()
+            - (self._unread - self.values.keys())
+        ):
+            if (value := self.get(name)) != self.variables.get(name):
+                self.variables[name] = "\0"  # It is unknown if a connection fails.
+                duck.execute(connections.gateway, sql := variable_sql(name, value))
+                connections.repeat_on_shards(f"VARIABLE {name}", sql)
+                self.variables[name] = value
+                self._context.gateway.settings_version += 1
+
+    def _locked(self) -> dict[str, str]:
+        return self._context.gateway.access.locked_settings(self._context.client)
+
+
+def _reads_variables(sql: str) -> bool:
+    return "getvariable" in (folded := sql.lower()) or "duckdb_variables" in folded

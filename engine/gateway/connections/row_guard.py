@@ -1,0 +1,49 @@
+"""A `RowGuard` holds the row-level security conditions for a statement's writes to one table.
+
+`executor/row_security` makes it, and `executor/dml/policy_checks.py` applies it. A guarded write is always staged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from ...lazy import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A row that does not meet this condition is an error, which names the policy if it is restrictive."""
+
+    sql: str
+    policy: str
+
+
+_Checks = Mapping[str, tuple[Check, ...]]
+
+
+@dataclass(frozen=True, slots=True)
+class RowGuard:
+    """Its conditions refer to the table by its bare name."""
+
+    filters: Mapping[str, str]
+    """By verb, they select the rows that the write sees. One is empty if the statement's own WHERE does that."""
+    old_rows: _Checks
+    """By action, they apply to the rows that a MERGE or an upsert has matched."""
+    new_rows: _Checks
+
+    @property
+    def text(self) -> str:
+        """It mentions all tables that the conditions read."""
+        checks = (one.sql for some in (*self.old_rows.values(), *self.new_rows.values()) for one in some)
+        return " ".join((*self.filters.values(), *checks))
+
+    def mapped(self, change: Callable[[str], str]) -> RowGuard:
+        """Apply a function to the text of each condition."""
+
+        def changed(checks: _Checks) -> _Checks:
+            return {
+                key: tuple(Check(change(one.sql), one.policy) for one in some) for key, some in checks.items()
+            }
+
+        filters = {verb: change(sql) for verb, sql in self.filters.items()}
+        return RowGuard(filters, changed(self.old_rows), changed(self.new_rows))

@@ -1,0 +1,54 @@
+"""This module finds where an expression reads the session's role or one of its custom settings."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..lazy import dataclass
+from .edits import Edit, edited
+from .reader import Reader
+
+CURRENT_USER, SESSION_USER = "pg.current_user", "pg.session_user"
+"""The names of the roles are read like custom settings of these names."""
+
+_USERS = {
+    **dict.fromkeys(("CURRENT_USER", "CURRENT_ROLE", "USER"), CURRENT_USER),
+    "SESSION_USER": SESSION_USER,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class SessionValue:
+    """It names a custom setting, in lowercase. A required one is an error if it is not set, instead of NULL."""
+
+    name: str
+    is_required: bool = False
+
+
+def with_session_values(sql: str, replacement: Callable[[SessionValue, str], str]) -> str:
+    """Replace `current_user`, `current_setting('a.b')` and the like. The function also gets the replaced text."""
+    reader, edits = Reader(sql), []
+    for at in range(reader.end):
+        before = reader.word(at - 1) or (reader.symbol(at - 1) if at else "")
+        first = at - 2 if before == "." and reader.word(at - 2) == "PG_CATALOG" else at
+        if (
+            first < at or before not in (".", "AS", "FROM", "JOIN") or reader.word(at - 2) == "DISTINCT"
+        ) and (found := _call(reader, at)):
+            start, end = reader.lexemes[first].start, reader.lexemes[found[1]].end
+            edits.append(Edit(start, end, replacement(found[0], sql[start:end])))
+    return edited(sql, edits)
+
+
+def _call(reader: Reader, at: int) -> tuple[SessionValue, int] | None:
+    """Return what a call reads, and the index of its last lexeme."""
+    word = reader.word(at)
+    closing = reader.closing(at + 1) if reader.symbol(at + 1) == "(" else None
+    if word in _USERS and reader.symbol(at + 1) != "." and closing in (None, at + 2):
+        return SessionValue(_USERS[word]), closing or at
+    if word not in ("CURRENT_SETTING", "GETVARIABLE") or closing is None:
+        return None
+    name = (reader.lexemes[at + 2].string or "").lower()
+    rest = "".join(one.text for one in reader.lexemes[at + 3 : closing]).lower().removeprefix("::text")
+    if "." not in name or rest not in ("", ",true", ",false"):
+        return None
+    return SessionValue(name, word == "CURRENT_SETTING" and rest != ",true"), closing
