@@ -46,6 +46,9 @@ class LinkedGroups:
         nodes = {name: self.replicas(name)[0] for name in self.databases}
         return [GroupState(name, (node,), node, (node,)) for name, node in nodes.items()]
 
+    def are_untroubled(self) -> bool:
+        return True
+
     def replicas(self, group: str) -> list[str]:
         return [identity(self._places[group][0]).name]
 

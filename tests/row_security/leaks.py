@@ -175,7 +175,7 @@ class _ByPartitions:
     def send(self, sql):
         try:
             with self._connection.partitions(sql) as partitions:
-                return Answer("", str([one.read().read_all().to_pylist() for one in partitions]))
+                return Answer("", str([one.to_arrow_table().to_pylist() for one in partitions]))
         except duckraft.Error as error:
             return Answer("error", str(error))
 
