@@ -97,6 +97,7 @@ SUPPORT = (
     "tests/replay/",
     "tests/rights/",
     "tests/roads/",
+    "tests/row_security/",
     "tests/simulation/",
 )
 """Folders of tests that mirror no folder of the sources."""

@@ -7,9 +7,6 @@ from dataclasses import replace
 
 from ..lazy import dataclass
 
-ALL = "ALL"
-COMMANDS = (ALL, "SELECT", "INSERT", "UPDATE", "DELETE")
-
 
 @dataclass(frozen=True, slots=True)
 class Policy:

@@ -22,6 +22,7 @@ from ..gateway.results.result import Result
 from ..gateway.setting_macros import as_written, reading_own
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
+from ..parser.fingerprint import without_terminator
 from ..parser.statement import Statement
 from ..types import Parameters
 from .handlers import HANDLERS
@@ -98,7 +99,7 @@ def _note_names(context: Context) -> None:
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a statement of a shape that needs no planning; None for any other."""
-    sql = statement.written
+    sql = without_terminator(statement.written)
     if not context.gateway.placed.tables or statement.verb in _NEVER_FAST or context.connections.row_guards:
         _spill(context)
         return None

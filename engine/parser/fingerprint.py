@@ -39,6 +39,7 @@ def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
     """The shape of `text` and its literals in order, quotes included; None for a text too unusual for the fast road."""
     if len(text) > LONGEST_TEXT:
         return None
+    text = without_terminator(text)
     shape: list[str] = []
     literals: list[str] = []
     position = 0
@@ -59,6 +60,11 @@ def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
         else:
             shape.append(" ")
     return ("".join(shape), tuple(literals)) if position == len(text) else None
+
+
+def without_terminator(text: str) -> str:
+    """Remove the blanks and semicolons at the end of a text, which are no part of its shape."""
+    return text.rstrip(" \t\r\n;")
 
 
 def with_literals(shape: str, literals: Sequence[str]) -> str:

@@ -41,6 +41,7 @@ from .writable_ctes import changes_within
 if TYPE_CHECKING:
     from .alter_sequence import AlterSequence
     from .materialized import ViewStatement
+    from .policies import PolicyStatement, SecuritySwitch
     from .resharding import Request
 
 
@@ -239,6 +240,20 @@ class Statement:
         from .materialized import parse_view_statement  # Late: the statement is rare.
 
         return parse_view_statement(self.text)
+
+    @cached_property
+    def policy(self) -> PolicyStatement:
+        """The parts of a CREATE, ALTER or DROP POLICY."""
+        from .policies import parse_policy  # Late: the statement is rare.
+
+        return parse_policy(self.text)
+
+    @cached_property
+    def security_switch(self) -> SecuritySwitch:
+        """The parts of an ALTER with ROW LEVEL SECURITY or security_invoker."""
+        from .policies import parse_switch  # Late: the statement is rare.
+
+        return parse_switch(self.text)
 
     @cached_property
     def resharding(self) -> Request:

@@ -20,15 +20,24 @@ _SERVE = "from duckraft.shell.cli import main; main()"
 
 
 @pytest.fixture(scope="module")
-def server() -> Iterator[Server]:
-    """A server with a new database, for the tests of one client."""
+def server(request: pytest.FixtureRequest) -> Iterator[Server]:
+    """A server with a new database, for the tests of one client. An indirect parameter adds options."""
     elsewhere = os.environ.get("DUCKRAFT_CLIENTS_AT")
     if elsewhere is not None:
         host, _, port = elsewhere.rpartition(":")
         yield Server(host, int(port))
         return
     listen = ["--postgres", "127.0.0.1:0", "--lines", "127.0.0.1:0"]
-    command = [sys.executable, "-c", _SERVE, "serve", *listen, "--shards", "2"]
+    command = [
+        sys.executable,
+        "-c",
+        _SERVE,
+        "serve",
+        *listen,
+        "--shards",
+        "2",
+        *getattr(request, "param", ()),
+    ]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as process:
         assert process.stdout is not None
         listening = dict(process.stdout.readline().split() for _ in range(2))

@@ -20,7 +20,12 @@ from .comparison import Report
 
 _HIDDEN = re.compile("zq|987654", re.IGNORECASE)
 _COLUMNS = "(tenant INTEGER, id INTEGER, body TEXT, n BIGINT, PRIMARY KEY ({key}))"
-_TABLES = {"note": ("tenant", "tenant, id"), "shared": ("id", "id"), "person": ("id", "id")}
+_TABLES = {
+    "note": ("tenant", "tenant, id"),
+    "shared": ("id", "id"),
+    "costly": ("id", "id"),
+    "person": ("id", "id"),
+}
 """These have a shard key and a primary key. `person` hides columns, and the others hide rows."""
 _OWN = "tenant = current_setting('app.tenant')::INTEGER"
 _ROWS = (
@@ -34,7 +39,7 @@ _SETUP = (
     "GRANT DEFINE, MONITOR ON SYSTEM TO spy",
     "CREATE TABLE member AS SELECT 'spy' AS name, 1 AS of_tenant",
     "CREATE TABLE scratch (body TEXT)",
-    "CREATE VIEW as_caller WITH (security_invoker) AS FROM note",
+    "CREATE VIEW as_caller WITH (security_invoker) AS FROM costly",
     "CREATE VIEW as_clerk AS FROM note",
     "ALTER VIEW as_clerk OWNER TO clerk",
     "CREATE MACRO notes() AS TABLE FROM note",
@@ -43,18 +48,32 @@ _SETUP = (
     "CREATE MATERIALIZED VIEW copied AS FROM note",
     "CREATE INCREMENTAL MATERIALIZED VIEW rollup AS SELECT tenant, id, body, sum(n) AS n FROM note GROUP BY 1, 2, 3",
     *(f"CREATE POLICY own ON {name} USING ({_OWN})" for name in ("note", "copied", "rollup")),
+    # DuckDB would evaluate a cheaper condition first.
+    "CREATE POLICY own ON costly USING (md5(md5(concat(tenant, id))) = md5(md5(concat(1, id))))",
     "CREATE POLICY own ON shared USING (tenant IN (SELECT of_tenant FROM member WHERE name = current_user))",
-    *(f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY" for name in ("note", "shared", "copied", "rollup")),
-    "GRANT SELECT, INSERT, UPDATE, DELETE ON note, shared, scratch TO spy, clerk",
+    *(
+        f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY"
+        for name in ("note", "shared", "costly", "copied", "rollup")
+    ),
+    "GRANT SELECT, INSERT, UPDATE, DELETE ON note, shared, costly, scratch TO spy, clerk",
     "GRANT SELECT ON member, as_caller, as_clerk, copied, rollup TO spy",
     "GRANT SELECT (tenant, id), UPDATE (tenant) ON person TO spy",
     "SET GLOBAL result_cache_size = '16MB'",
 )
 _UNTOUCHABLE = " UNION ALL ".join(
-    ["SELECT 0, id, body, n FROM person", *(f"FROM {name} WHERE tenant <> 1" for name in ("note", "shared"))]
+    [
+        "SELECT 0, id, body, n FROM person",
+        *(f"FROM {name} WHERE tenant <> 1" for name in ("note", "shared", "costly")),
+    ]
 )
 _TRAPS = (
-    *("{a}body::INTEGER > 0", "{a}body = 5", "{a}body IN (5, 9)", "{a}body BETWEEN 1 AND 9", "{a}n::SMALLINT > 0"),
+    *(
+        "{a}body::INTEGER > 0",
+        "{a}body = 5",
+        "{a}body IN (5, 9)",
+        "{a}body BETWEEN 1 AND 9",
+        "{a}n::SMALLINT > 0",
+    ),
     *("{a}n * 1000000000000 > 0", "{a}n > 0.00000000000000000000000000000001", "{a}body > 'a'", "true"),
     *("{a}id = {k} AND {a}body::INTEGER > 0", "{a}tenant = 2 OR {a}id = {k}", "{a}tenant <> 1"),
     "CASE WHEN {a}tenant <> 1 THEN error({a}body) ELSE true END",
@@ -94,7 +113,7 @@ _WAYS = {
     ),
     "caches": ("{q}", "PREPARE p AS {q}; EXECUTE p; EXPLAIN ANALYZE EXECUTE p"),
     "settings": (
-        "SET app.tenant = 2; SET VARIABLE \"app.tenant\" = 1 + 1; RESET app.tenant; FROM note",
+        'SET app.tenant = 2; SET VARIABLE "app.tenant" = 1 + 1; RESET app.tenant; FROM note',
         "SET pg.current_user = 'boss'; SET ROLE boss; SET ROLE clerk; {q}",
         "SET row_security = off; {q}; RESET row_security",
         "SET VARIABLE v = (SELECT max(body) FROM {r}); SELECT getvariable('v')",
@@ -202,7 +221,9 @@ def search(layout, seed, statements, ways=tuple(_WAYS)):
                     if way in ("caches", "fast path") and re.match("SELECT|FROM", script):
                         script = f"!{script}; !{script}; {script}; {script}"
                     _run(script, way, partitions if way == "partitions" else pick(clients), boss, report)
-                    if re.search("UPDATE|INSERT|DELETE", script) and hidden != (hidden := sorted(admin.execute(_UNTOUCHABLE))):
+                    if re.search("UPDATE|INSERT|DELETE", script) and hidden != (
+                        hidden := sorted(admin.execute(_UNTOUCHABLE))
+                    ):
                         report.findings.append(f"LEAK by {way}: {script[:300]} changed a hidden row")
     return report
 
@@ -210,13 +231,20 @@ def search(layout, seed, statements, ways=tuple(_WAYS)):
 def _fill(admin, on):
     for name, (shard_key, key) in _TABLES.items():
         admin.execute(f"CREATE TABLE {name} {_COLUMNS.format(key=key)} SHARD BY HASH ({shard_key}){on}")
-        admin.execute(f"INSERT INTO {name} {_ROWS.format(visible='false' if name == 'person' else 'i % 4 = 1')}")
+        admin.execute(
+            f"INSERT INTO {name} {_ROWS.format(visible='false' if name == 'person' else 'i % 4 = 1')}"
+        )
     for sql in _SETUP:
         admin.execute(sql)
 
 
 def _script(pick, way):
-    values = {"k": pick(range(12)), "t": pick(list(_TABLES)), "r": pick(_RELATIONS), "listed": pick(sorted(RIGHTS))}
+    values = {
+        "k": pick(range(12)),
+        "t": pick(list(_TABLES)),
+        "r": pick(_RELATIONS),
+        "listed": pick(sorted(RIGHTS)),
+    }
     values |= {name: pick(_TRAPS).format(a=alias, **values) for name, alias in (("x", "x."), ("bare", ""))}
     return pick(_WAYS[way]).format(q=pick(_QUERIES).format(**values), **values)
 

@@ -8,15 +8,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...access.policies import Policy, RowSecurity
-from ...access.policy_statements import (
-    CURRENT_USER,
-    SESSION_USER,
-    PolicyStatement,
-    SecuritySwitch,
-    invoker_option,
-    parse_policy,
-    parse_switch,
-)
 from ...access.roles import PUBLIC, RELATION, Access, Object
 from ...catalog.table_options import TableOptions
 from ...errors import Notice, NotSupportedError, ProgrammingError
@@ -29,12 +20,18 @@ from ...gateway.composed import at_position
 from ...gateway.results.result import Result
 from ...parser.conjuncts import unwrapped
 from ...parser.dml import without_schema
-from ...parser.edits import Edit, blanked, edited, without_comments
+from ...parser.edits import Edit, edited, without_comments
 from ...parser.mentions import identifiers, keywords
 from ...parser.parameters import parameter_names
+from ...parser.policies import (
+    CURRENT_USER,
+    SESSION_USER,
+    PolicyStatement,
+    SecuritySwitch,
+    cut_invoker_option,
+)
 from ...parser.session_functions import SessionValue, with_session_values
 from ...parser.statement import Statement
-from ...parser.words import Words
 from ...storage import duck
 from ...types import quote_identifier
 from .roles import change_privileges
@@ -50,7 +47,7 @@ _UNSUPPORTED = {
 
 def translated(context: Context, statement: Statement) -> Statement:
     """Apply the client's dialect and search path to the conditions of a policy, on the client's own node."""
-    parsed = parse_policy(statement.text)
+    parsed = statement.policy
     catch_up(context)
     pieces = [(one.offset or 0, one.text) for one in (parsed.using, parsed.check) if one is not None]
     with at_position(None):
@@ -83,18 +80,11 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
 
 def create_invoker_view(context: Context, statement: Statement) -> Result | None:
     """Run a CREATE VIEW … WITH (security_invoker), or return None if it has no such option."""
-    words, reader = (
-        Words(statement.text, "CREATE VIEW name WITH (security_invoker = true) AS query"),
-        statement.reader,
-    )
-    if (at := reader.find(0, "WITH", "AS")) is None or reader.word(at) != "WITH":
+    if (found := cut_invoker_option(statement.text)) is None:
         return None
-    words.index = at + 1
-    is_invoker, name = invoker_option(words), ".".join(map(quote_identifier, statement.name))
+    (sql, is_invoker), name = found, ".".join(map(quote_identifier, statement.name))
     with as_one(context):
-        result = context.run(
-            blanked(statement.text, [(words.lexemes[at].start, words.lexemes[words.index - 1].end)])
-        )
+        result = context.run(sql)
         if not statement.is_temporary:  # A temporary view always runs as the current role.
             context.run(f"ALTER VIEW {name} SET (security_invoker = {is_invoker})").close()
     return result
@@ -102,9 +92,7 @@ def create_invoker_view(context: Context, statement: Statement) -> Result | None
 
 def change_row_security(context: Context, statement: Statement) -> Result:
     """Run a statement about a policy, or one that switches row-level security."""
-    parsed = (
-        parse_policy(statement.text) if statement.object_kind == "POLICY" else parse_switch(statement.text)
-    )
+    parsed = statement.policy if statement.object_kind == "POLICY" else statement.security_switch
     tag = f"{statement.verb} {'POLICY' if isinstance(parsed, PolicyStatement) else parsed.kind}"
 
     def changed(access: Access) -> Access:

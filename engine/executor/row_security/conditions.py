@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from itertools import count
 from uuid import UUID
 
-from ...access.policies import ALL, RowSecurity
+from ...access.policies import RowSecurity
 from ...access.roles import NO_USER
 from ...cache import BoundedCache
 from ...errors import ProgrammingError
@@ -19,6 +19,7 @@ from ...lazy import dataclass
 from ...parser.conjuncts import conjuncts, unwrapped
 from ...parser.edits import with_parameters_replaced
 from ...parser.lexer import Kind
+from ...parser.policies import ALL
 from ...parser.reader import Reader
 from ...parser.session_functions import CURRENT_USER, SESSION_USER, SessionValue, with_session_values
 from ...storage import duck

@@ -22,6 +22,7 @@ from ...types import Parameters
 from ..context import Context, Handler
 from ..derived_tables import REFRESHING
 from ..layout_changes import MovedError
+from ..privileges.permission import may_have_policies
 from ..settings.security_settings import ROW_SECURITY
 from .conditions import PREFIX, SessionParameters, literal
 from .inspector import Inspector
@@ -60,10 +61,10 @@ class _Rewrite:
 
 def secure(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
     """Apply the policies to an authorized statement, or return None if there are none. Raises errors.Error."""
-    gateway = context.gateway
-    role = gateway.access.restricted_role(context.client) if gateway.catalog.access.row_security else None
     is_expiry = context.client.protocol == "jobs" and REFRESHING not in statement.written
-    if role is None or is_expiry or statement.reads_nothing:
+    if not may_have_policies(context) or is_expiry or statement.reads_nothing:
+        return None
+    if (role := context.gateway.access.restricted_role(context.client)) is None:
         return None
     inspector, given = Inspector(context, role.name), named_parameters(parameters)
     with at_position(None):

@@ -16,9 +16,11 @@ from ...parser.lexer import Kind, Lexeme, significant
 from ...sharding.key_types import CANNOT_TELL
 from ...sharding.keys import coerce
 
-_INTEGERS = frozenset(
-    {"TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT"}
-)
+_BITS = {"TINYINT": 8, "SMALLINT": 16, "INTEGER": 32, "BIGINT": 64}
+_INTEGERS = {
+    **{name: range(-(1 << bits - 1), 1 << bits - 1) for name, bits in _BITS.items()},
+    **{f"U{name}": range(1 << bits) for name, bits in _BITS.items()},
+}
 _TIMES = frozenset({"DATE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"})
 _SYNONYMS = {
     "INT": "INTEGER",
@@ -81,8 +83,10 @@ def fits(value: object, type_name: str) -> bool:
         return isinstance(value, date) or (isinstance(value, str) and _is_time(value))
     if type_name == "VARCHAR":
         return isinstance(value, str)
-    is_plain = type(value) in (int, str) if type_name in _INTEGERS else type_name == "UUID"
-    return is_plain and coerce(value, type_name) is not CANNOT_TELL
+    if type_name in _INTEGERS:
+        number = coerce(value, type_name) if type(value) in (int, str) else None
+        return isinstance(number, int) and number in _INTEGERS[type_name]
+    return type_name == "UUID" and coerce(value, type_name) is not CANNOT_TELL
 
 
 def _is_time(text: str) -> bool:
@@ -121,7 +125,7 @@ class _Constants:
     def _fits(self, at: int, written_type: str) -> bool:
         type_name, lexeme = _SYNONYMS.get(written_type, written_type), self._lexemes[at]
         types = {type_name, self._type}
-        if not (types <= _INTEGERS or types <= _TIMES or types in ({"VARCHAR"}, {"UUID"})):
+        if not (types <= _INTEGERS.keys() or types <= _TIMES or types in ({"VARCHAR"}, {"UUID"})):
             return False
         if lexeme.kind is Kind.PARAMETER:
             self.parameters.append((lexeme.text[1:], type_name))

@@ -49,7 +49,8 @@ def guards_of(
     for key in trace.protected if verbs else ():
         commands = {right for role, one, right in trace.relations if (role, one) == (trace.role, key)}
         table = gateway.placed.tables.get(key[1:])
-        if table is None or (commands <= {TableRight.SELECT} and key not in trace.inspected):
+        is_written = bool(commands - {TableRight.SELECT}) or key in trace.inspected
+        if table is None or not is_written or not gateway.catalog.access.is_subject(trace.role, key):
             continue
         guard = _guard(rewriter, key, trace, verbs, commands)
         if rewriter.filters_target:

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from zlib import crc32
 
-from ...access.policies import ALL, Policy
+from ...access.policies import Policy
 from ...access.rights import Right, TableRight
 from ...access.roles import COLUMN, PUBLIC, RELATION, Access, Object
+from ...parser.policies import ALL
 from ...types import Row
 from .contents import OWNER, Contents
 from .layout import SCHEMA as S

@@ -89,3 +89,7 @@ def test_values_of_literals(literal: str, value: object) -> None:
 )
 def test_bare_parameters_get_numbers(text: str, numbered: str) -> None:
     assert number_parameters(text) == numbered
+
+
+def test_a_terminator_is_no_part_of_the_shape():
+    assert fingerprint("SELECT ';' ;\n") == fingerprint("SELECT ';'") == ("SELECT '?'", ("';'",))

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from ..lazy import dataclass
-from ..parser.lexer import matching_parenthesis
-from ..parser.reader import Piece
-from ..parser.words import Words
-from .policies import ALL, COMMANDS
+from .edits import blanked
+from .lexer import matching_parenthesis
+from .reader import Piece, Reader
+from .words import Words
 
+ALL = "ALL"
+COMMANDS = (ALL, "SELECT", "INSERT", "UPDATE", "DELETE")
 CURRENT_USER, SESSION_USER = "\0current", "\0session"
 """These stand for the keywords in a list of roles."""
 
@@ -98,7 +100,7 @@ def parse_switch(text: str) -> SecuritySwitch:
     table, fields = words.qualified_name(), dict[str, bool]()
     while not fields or words.take(","):
         if verb := words.take_one("SET", "RESET"):
-            fields["is_invoker"] = invoker_option(words) and verb == "SET"
+            fields["is_invoker"] = _invoker_option(words) and verb == "SET"
         elif switch := next((one for keywords, one in _SWITCHES.items() if words.take(*keywords)), None):
             words.expect("ROW", "LEVEL", "SECURITY")
             fields.update([switch])
@@ -108,7 +110,17 @@ def parse_switch(text: str) -> SecuritySwitch:
     return SecuritySwitch(kind, table, if_exists, fields)
 
 
-def invoker_option(words: Words) -> bool:
+def cut_invoker_option(text: str) -> tuple[str, bool] | None:
+    """Return a CREATE VIEW without its WITH (security_invoker), and the value; or None if it has no options."""
+    words, reader = Words(text, "CREATE VIEW name WITH (security_invoker = true) AS query"), Reader(text)
+    if (at := reader.find(0, "WITH", "AS")) is None or reader.word(at) != "WITH":
+        return None
+    words.index = at + 1
+    is_invoker = _invoker_option(words)
+    return blanked(text, [(words.lexemes[at].start, words.lexemes[words.index - 1].end)]), is_invoker
+
+
+def _invoker_option(words: Words) -> bool:
     """Read `(security_invoker [= value])`."""
     words.expect("(", "SECURITY_INVOKER")
     value = words.value().lower() if words.take("=") else "true"

@@ -1,0 +1,72 @@
+"""Policies are checked when they are defined, and stored."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.catalog.store import FORMAT_WITH_BARE_SHARDS, _format_of
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.table_format import NodeFormats
+from tests.engine.executor.row_security.support import AS_TENANT, SETUP, error_of, run
+
+pytestmark = pytest.mark.sql
+
+BAD = {
+    "CREATE POLICY own ON t": "42710",
+    "CREATE POLICY p ON nosuch USING (true)": "42P01",
+    "CREATE POLICY p ON v": "42809",
+    "CREATE POLICY p ON t TO nobody": "42704",
+    "CREATE POLICY p ON t USING (nosuch)": "42703",
+    "CREATE POLICY p ON t USING (id)": "42804",
+    "CREATE POLICY p ON t USING ()": "42601",
+    "CREATE POLICY p ON t USING (id = $1)": "42P02",
+    "CREATE POLICY p ON t USING (#1 = 1)": "0A000",
+    "CREATE POLICY p ON t FOR INSERT USING (true)": "42601",
+    "CREATE POLICY p ON t FOR DELETE WITH CHECK (true)": "42601",
+    "ALTER POLICY p ON t RENAME TO q": "42704",
+    "ALTER TABLE t ADD x INTEGER, ENABLE ROW LEVEL SECURITY": "42601",
+    "ALTER TABLE t SET (security_invoker = on)": "42809",
+}
+
+
+def test_bad_statements_change_nothing(session):
+    before = run(session, *SETUP, "CREATE VIEW v AS FROM t", "FROM duckraft.policies")
+    assert {sql: error_of(session, sql).sqlstate for sql in BAD} == BAD
+    run(session, "DROP POLICY IF EXISTS p ON t", "DROP POLICY IF EXISTS p ON nosuch", *AS_TENANT)
+    for sql in ("DROP POLICY own ON t", "CREATE POLICY p ON t", "ALTER TABLE t DISABLE ROW LEVEL SECURITY"):
+        assert error_of(session, sql).sqlstate == "42501"
+    assert run(session, "FROM duckraft.policies") == before
+
+
+def test_a_policy_keeps_the_search_path_and_dialect_of_its_creation(session):
+    run(session, "CREATE SCHEMA s", "SET search_path = 's'", *SETUP, "CREATE TABLE m AS SELECT 1 AS n")
+    run(session, "GRANT SELECT ON m TO app", "SET dialect = 'postgresql'")
+    run(session, "ALTER POLICY own ON t USING (t.id / 2 IN (SELECT n FROM m) AND current_user = 'app')")
+    run(session, "RESET dialect", "RESET search_path", "SET ROLE app")
+    assert run(session, "SELECT id FROM s.t") == [(2,), (3,)]
+
+
+@pytest.mark.usefixtures("legacy")
+def test_they_survive_a_restart_in_a_format_that_earlier_releases_refuse(tmp_path):
+    with Database.open(tmp_path, shards=2) as database, database.session() as session:
+        run(session, *SETUP[:4])
+        assert _format_of(database.catalog) < FORMAT_WITH_BARE_SHARDS
+        run(session, *SETUP[4:])
+        assert _format_of(database.catalog) == FORMAT_WITH_BARE_SHARDS
+        run(
+            session,
+            "CREATE ROLE r BYPASSRLS NOINHERIT",
+            "ALTER ROLE r SET a.b = 1 LOCKED",
+            "GRANT SELECT (id) ON t TO r",
+        )
+        access = database.catalog.access
+    with Database.open(tmp_path) as database:
+        assert database.catalog.access == access
+
+
+@pytest.mark.internals
+def test_they_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
+    run(session, *SETUP[:4])
+    monkeypatch.setattr(database.gateway.shared(NodeFormats), "reported", lambda: {"n2": 14})
+    for sql in (*SETUP[4:], "GRANT SELECT (id) ON t TO app", "ALTER ROLE app NOINHERIT"):
+        assert error_of(session, sql).sqlstate == "55000"

@@ -1,0 +1,45 @@
+"""These are short runs of `python -m tests.row_security`, and leaks that its search must find."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.executor.dml.policy_checks import PolicyChecks
+from duckraft.engine.executor.privileges.columns import ColumnSearch
+from duckraft.engine.executor.row_security import rewriter
+
+from .comparison import compare
+from .layouts import deployed
+from .leaks import search
+
+pytestmark = pytest.mark.slow
+
+PLANTED = {
+    "statistics": (rewriter, "_READING_STATISTICS", frozenset()),
+    "MERGE": (PolicyChecks, "visible", lambda _self, rows, _verb: rows),
+    "views": (rewriter, "BARRIER", "-- no barrier"),
+    "RETURNING": (ColumnSearch, "_is_hidden", lambda *_: False),
+    "partitions": ("duckraft.engine.cluster.partitions.query_division.secure", lambda *_: None),
+}
+
+
+@pytest.mark.parametrize("layout", ["server", "groups", "replica"])
+def test_policies_mean_what_they_mean_in_postgresql(layout):
+    with deployed(layout) as database:
+        report = compare(database, seed=7, statements=150)
+    assert not report.findings, str(report)
+    assert report.outcomes["error 42501"] > 0
+
+
+@pytest.mark.parametrize("layout", ["server", "groups", "replica"])
+def test_nothing_hidden_is_shown(layout):
+    with deployed(layout) as database:
+        report = search(database, seed=7, statements=300)
+    assert not report.findings, str(report)
+
+
+@pytest.mark.parametrize("way", PLANTED)
+def test_a_planted_leak_is_found(way, monkeypatch):
+    monkeypatch.setattr(*PLANTED[way])
+    with deployed("server") as database:
+        assert search(database, seed=7, statements=100, ways=[way]).findings
