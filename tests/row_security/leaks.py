@@ -48,7 +48,7 @@ _SETUP = (
     "CREATE MATERIALIZED VIEW copied AS FROM note",
     "CREATE INCREMENTAL MATERIALIZED VIEW rollup AS SELECT tenant, id, body, sum(n) AS n FROM note GROUP BY 1, 2, 3",
     *(f"CREATE POLICY own ON {name} USING ({_OWN})" for name in ("note", "copied", "rollup")),
-    # DuckDB would evaluate a cheaper condition first.
+    # DuckDB may evaluate a cheaper condition first.
     "CREATE POLICY own ON costly USING (md5(md5(concat(tenant, id))) = md5(md5(concat(1, id))))",
     "CREATE POLICY own ON shared USING (tenant IN (SELECT of_tenant FROM member WHERE name = current_user))",
     *(

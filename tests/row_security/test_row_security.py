@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.access.roles import Access
 from duckraft.engine.executor.dml.policy_checks import PolicyChecks
 from duckraft.engine.executor.privileges.columns import ColumnSearch
 from duckraft.engine.executor.row_security import rewriter
@@ -17,7 +18,7 @@ pytestmark = pytest.mark.slow
 PLANTED = {
     "statistics": (rewriter, "_READING_STATISTICS", frozenset()),
     "MERGE": (PolicyChecks, "visible", lambda _self, rows, _verb: rows),
-    "views": (rewriter, "BARRIER", "-- no barrier"),
+    "views": (Access, "reader_of", lambda *_: ""),
     "RETURNING": (ColumnSearch, "_is_hidden", lambda *_: False),
     "partitions": ("duckraft.engine.cluster.partitions.query_division.secure", lambda *_: None),
 }
