@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..lazy import dataclass
+from ..parser.constraints import with_columns
+from ..types import quote_identifier
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,15 @@ class RowSecurity:
         """Add, replace or remove a policy."""
         kept = [one for one in (*self.policies, new) if one is not None and one is not old]
         return replace(self, policies=tuple(sorted(kept, key=lambda one: one.name)))
+
+    def with_renamed_column(self, old: str, new: str) -> RowSecurity:
+        """Rename a column in the conditions. DDL has ensured that no subquery names it."""
+        names = {old: quote_identifier(new)}
+        renamed = (
+            replace(one, using=with_columns(one.using, names), check=with_columns(one.check, names))
+            for one in self.policies
+        )
+        return replace(self, policies=tuple(renamed))
 
     def with_role_names(self, names: Mapping[str, str]) -> RowSecurity:
         """Rename the roles of the policies, and remove those that are not in the mapping."""

@@ -276,7 +276,7 @@ class Access:
         return replace(self, row_security={key: one for key, one in changed.items() if one != RowSecurity()})
 
     def with_columns(self, table: Object, old: Sequence[str], new: Sequence[str]) -> Access:
-        """Have the grants of a table follow a renamed column, and go with a dropped one."""
+        """Have grants and policies follow a renamed column. The grants of a dropped one go with it."""
         changed = self
         for at, name in enumerate(old):
             if name not in new:
@@ -286,6 +286,8 @@ class Access:
                 )
                 if is_renamed and new[at] not in old:
                     changed = changed.with_renamed(column, column_of(table, new[at]))
+                    security = changed.row_security.get(table, RowSecurity())
+                    changed = changed.with_row_security(table, security.with_renamed_column(name, new[at]))
                 else:
                     changed = changed.without_objects([column])
         return changed

@@ -555,7 +555,8 @@ class Catalog:
         access = self.access
         if not (access.owners or access.grants or access.row_security or maker or self.options):
             return self
-        for key in {one[1:] for one in access.grants if one[0].startswith(COLUMN)}:
+        columns = (one for one in access.grants if one[0].startswith(COLUMN))
+        for key in {one[1:] for one in (*columns, *access.row_security)}:
             if (was := before.listed_table(*key)) and (now := self.listed_table(*key)):
                 names = ([column.name.lower() for column in table.columns] for table in (was, now))
                 access = access.with_columns((RELATION, *key), *names)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from ..access.roles import RELATION
 from ..catalog.uncommitted import committed_options
 from ..errors import OperationalError, ProgrammingError
+from ..gateway.services.access_control import JOBS
 from ..gateway.services.sessions import Client
 from ..parser.alter import SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
@@ -76,7 +77,7 @@ def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
     name = gateway.catalog.access.owners.get((RELATION, *table.key), "")
     if not name and options.is_trusted:
         return Client()
-    return Client(name, "jobs", identity=gateway.access.identity_of(name) if name else "")
+    return Client(name, JOBS, identity=gateway.access.identity_of(name) if name else "")
 
 
 def check_statement(context: Context, statement: Statement) -> None:

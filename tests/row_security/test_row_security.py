@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import psycopg
 import pytest
 
 from duckraft.engine.access.roles import Access
 from duckraft.engine.executor.dml.policy_checks import PolicyChecks
 from duckraft.engine.executor.privileges.columns import ColumnSearch
 from duckraft.engine.executor.row_security import rewriter
+from tests.engine.executor.row_security.support import AS_TENANT, SETUP
 
 from .comparison import compare
 from .layouts import deployed
@@ -44,3 +46,14 @@ def test_a_planted_leak_is_found(way, monkeypatch):
     monkeypatch.setattr(*PLANTED[way])
     with deployed("server") as database:
         assert search(database, seed=7, statements=100, ways=[way]).findings
+
+
+def test_a_migration_of_an_owner_under_force_reaches_all_rows():
+    with deployed("server") as database, database.connect("boss") as connection:
+        for sql in (*SETUP, "ALTER TABLE t OWNER TO app", "GRANT DEFINE ON SYSTEM TO app", *AS_TENANT):
+            connection.execute(sql)
+        connection.execute("ALTER TABLE t FORCE ROW LEVEL SECURITY")
+        connection.execute("ALTER TABLE t ADD COLUMN number serial")
+        with pytest.raises(psycopg.errors.StringDataRightTruncation):
+            connection.execute("ALTER TABLE t ALTER body TYPE varchar(2)")
+        assert connection.execute("SELECT count(number) FROM t").fetchone() == (2,)

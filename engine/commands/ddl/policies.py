@@ -30,6 +30,7 @@ from ...parser.policies import (
     SecuritySwitch,
     cut_invoker_option,
 )
+from ...parser.references import Sort
 from ...parser.session_functions import SessionValue, with_session_values
 from ...parser.statement import Statement
 from ...storage import duck
@@ -59,8 +60,6 @@ def translated(context: Context, statement: Statement) -> Statement:
 
 
 def _in_duckdb(context: Context, table: Object, condition: str) -> str:
-    if parameter_names(condition):
-        raise ProgrammingError("a policy cannot have parameters", sqlstate="42P02")
     calls: dict[str, str] = {}
 
     def shield(_: SessionValue, call: str) -> str:
@@ -104,6 +103,13 @@ def change_row_security(context: Context, statement: Statement) -> Result:
         if isinstance(parsed, SecuritySwitch):
             for field in parsed.fields:
                 _check_kind(context, table, is_for_views=field == "is_invoker")
+            if (
+                parsed.fields.get("is_forced")
+                and context.gateway.catalog.options.get(table[1:], TableOptions()).query
+            ):
+                raise NotSupportedError(
+                    "a materialized view cannot have FORCE, because its owner refreshes all rows"
+                )
             return access.with_row_security(
                 table, replace(security, policies=security.policies, **parsed.fields)
             )
@@ -173,6 +179,8 @@ def _with_policy(
 
 def _stored(context: Context, table: Object, condition: str) -> str:
     """Check a condition, and return it as the catalog keeps it."""
+    if parameter_names(condition):
+        raise ProgrammingError("a policy cannot have parameters", sqlstate="42P02")
     sql = qualified_in(context.gateway, without_schema(unwrapped(without_comments(condition)), *table[1:]))
     if keywords(sql).isdisjoint(("SELECT", "FROM")):
         sql = _without_qualifier(sql, table[2])
@@ -181,8 +189,17 @@ def _stored(context: Context, table: Object, condition: str) -> str:
         raise NotSupportedError(f"a policy cannot use {_UNSUPPORTED[min(found)]}")
     query = f"SELECT ({bindable}) FROM {table_sql(table)} WHERE ({bindable})"
     permission.check(context, Statement(query))
-    if any(one.name[-1].lower() == "columns" for one in Statement(query).references.names):
-        raise NotSupportedError("a policy cannot use COLUMNS()", hint="Name each column.")
+    for call in (one.name for one in Statement(query).references.names if one.sort is Sort.FUNCTION):
+        # A macro in a new schema `a` would take the place of the function in `a.f()`.
+        is_method = (
+            call[1:]
+            and call[-2].lower() not in ("main", "pg_catalog")
+            and not context.gateway.has_schema(call[-2])
+        )
+        if is_method or call[-1].lower() == "columns":
+            raise NotSupportedError(
+                "a policy cannot use COLUMNS() or method calls", hint="Write f(a) for a.f()."
+            )
     with context.gateway.asking(about_rows=False) as connection:
         kind = duck.rows(connection, f"DESCRIBE {query}")[0][1]
     if kind not in ("BOOLEAN", '"NULL"'):

@@ -123,6 +123,8 @@ def uses_of_merge(connection: duck.Connection, parts: ChangeParts) -> Uses:
     )
     uses.reads.add(parts.target)
     uses.inspected.add(parts.target)
+    if any(clause.star is not None for clause in parts.clauses):
+        uses.trees += uses_of_query(connection, f"SELECT * FROM {source}\n").trees
     for clause in parts.clauses:
         if clause.action is Action.INSERT:
             uses.inserts.add(parts.target)

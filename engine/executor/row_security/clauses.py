@@ -24,7 +24,11 @@ _NO_ALIASES = (
     | _SPECIAL_JOINS
     | {"WHERE", "JOIN", "INNER", "LEFT", "RIGHT", "FULL", "CROSS", "ON", "SET", "AT", "TO", "INTO"}
 )
-_NOT_SIMPLE = BEGINS_QUERY - {"FROM", "WITH"} | _SPECIAL_JOINS | {"JOIN", "HAVING", "QUALIFY"}
+_NOT_SIMPLE = (
+    BEGINS_QUERY - {"FROM", "WITH"} | _SPECIAL_JOINS | {"JOIN", "HAVING", "QUALIFY", "COLUMNS", "RENAME"}
+)
+_VALUE_FUNCTIONS = ("current_", "localtime", "session_user")
+"""In a WHERE, DuckDB takes a word such as `current_date` for an alias of that name, if there is one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +88,10 @@ def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
         return False
     tables = [one for one in (node.get("table"), node.get("from_table")) if one]
     where = node.get("where_clause") or (node.get("set_info") or node).get("condition") or {}
+    aliases = [(one.get("alias") or "").lower() for one in (*tables, *node.get("select_list", ()))]
     return (
-        [one["type"] for one in tables] == ["BASE_TABLE"]
+        not any(alias.startswith(_VALUE_FUNCTIONS) or alias == "user" for alias in aliases)
+        and [one["type"] for one in tables] == ["BASE_TABLE"]
         and (where.get("literal") or {}).get("text") == MARKER[1:-1]
         and not any(map(node.get, ("having", "qualify", "sample", "using_clauses")))
         and not any(map(tables[0].get, ("column_name_alias", "sample")))

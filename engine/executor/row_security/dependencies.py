@@ -20,6 +20,8 @@ def check_ddl(context: Context, statement: Statement) -> None:
     replaces_table = statement.kind is StatementKind.CREATE_TABLE and statement.or_replace
     if not (replaces_table or statement.kind in (StatementKind.DROP, StatementKind.ALTER)):
         return
+    if context.is_subscriber and (replaces_table or statement.alteration.action is Action.SET_TYPE):
+        return  # A policy that no longer binds refuses all statements.
     if statement.is_temporary or statement.target_kind in ("INDEX", "TRIGGER"):
         return
     if not replaces_table and is_about_temporary(context, statement):
@@ -57,6 +59,8 @@ def _breaks(
     alteration = statement.alteration
     if alteration.action is Action.RENAME:
         return is_used or (is_own and table[2] in words)
+    if alteration.renamed_column and words.isdisjoint(("select", "from", alteration.new_name.lower())):
+        return False  # The policy follows.
     # A new name in the table of a subquery could capture a reference to the outer table.
     columns = {*alteration.path[:1], alteration.new_name, *(one.identifier for one in alteration.item[:1])}
     is_named = alteration.action in _COLUMN_ACTIONS and not words.isdisjoint(map(str.lower, columns))

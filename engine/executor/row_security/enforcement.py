@@ -13,6 +13,7 @@ from ...errors import ProgrammingError
 from ...gateway.composed import at_position
 from ...gateway.connections.row_guard import RowGuard
 from ...gateway.results.result import Result
+from ...gateway.services.access_control import JOBS
 from ...lazy import dataclass
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.edits import with_parameters_replaced
@@ -61,7 +62,7 @@ class _Rewrite:
 
 def secure(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
     """Apply the policies to an authorized statement, or return None if there are none. Raises errors.Error."""
-    is_expiry = context.client.protocol == "jobs" and REFRESHING not in statement.written
+    is_expiry = context.client.protocol == JOBS and REFRESHING not in statement.written
     if not may_have_policies(context) or is_expiry or statement.reads_nothing:
         return None
     if (role := context.gateway.access.restricted_role(context.client)) is None:

@@ -17,6 +17,7 @@ from ...catalog.model import Definition
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
 from ...parser.bodies import qualified, view_query
+from ...parser.edits import with_parameters_replaced
 from ...parser.mentions import references_in
 from ...parser.names import folded
 from ...parser.references import Reference
@@ -197,6 +198,11 @@ class Inspector:
     def column_types(self, relation: Object) -> dict[str, str]:
         """Return the types of a relation's columns, by lowercase name."""
         return self.cached(relation, self._describe, f"FROM {table_sql(relation)}")
+
+    def check_binds(self, query: str) -> None:
+        """Refuse a body that names a missing column, which would bind to one of the statement around it."""
+        sql = with_parameters_replaced(query, lambda _: "NULL")
+        self.cached(sql, self._describe, sql)
 
     def _describe(self, query: str) -> dict[str, str]:
         with self._gateway.asking(about_rows=False) as connection:

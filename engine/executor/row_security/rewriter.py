@@ -121,7 +121,7 @@ class Rewriter:
         else:
             commands = ("SELECT", "UPDATE") if trace.locks_rows else ("SELECT",)
             policy = all_of(one for each in commands for one in self.conditions(inspector.role, table, each))
-        if (clauses.alias or table[2]).lower() != table[2] and table[2] in identifiers(policy):
+        if not (policy := _with_alias(policy, table[2], (clauses.alias or table[2]).lower())):
             return None
         self._verify(edited(text, [Edit(name.start, name.end, _BLANK_TARGET)]), None, table)
         safe, is_complete = self._leakproof(table, clauses)
@@ -183,6 +183,7 @@ class Rewriter:
     def _expanded(self, body: str, role: str, name: str) -> str | None:
         if not self._inspector.body_trace(role, body).protected:
             return None
+        self._inspector.check_binds(body)
         with self._inside((role, body), name):
             return self._query(body, role)
 
@@ -216,6 +217,20 @@ class Rewriter:
         self._expanding.append(key)
         yield
         self._expanding.pop()
+
+
+def _with_alias(condition: str, table: str, alias: str) -> str:
+    """Make a condition refer to its table by an alias. Return nothing if a name could then mean something else."""
+    if alias == table:
+        return condition
+    reader = Reader(condition)
+    named = [at for at, one in enumerate(reader.lexemes) if one.identifier.lower() == table]
+    if alias in identifiers(condition) or any(
+        reader.symbol(at + 1) != "." or reader.symbol(at - 1) == "." for at in named
+    ):
+        return ""
+    lexemes = (reader.lexemes[at] for at in named)
+    return edited(condition, (Edit(one.start, one.end, quote_identifier(alias)) for one in lexemes))
 
 
 def _targets(statement: Statement) -> list[tuple[int, int]]:

@@ -41,6 +41,9 @@ EMBEDDED = "embedded"
 """The protocol of the program that embeds the database, which may do everything."""
 
 
+JOBS = "jobs"
+"""This is the protocol of TTLs and scheduled refreshes, which run as the table's owner."""
+
 _ASK_S = 1.0
 """How long other nodes may take to tell how many sessions a role has."""
 LOST = "terminating connection because its user was dropped or renamed, or can no longer log in"
@@ -138,7 +141,7 @@ class AccessControl:
     def role_of(self, client: Client) -> Role | None:
         """The role that a client has logged in as; None if that is gone, or may log in no more."""
         role = self.rules.find_same(client.user, client.identity)
-        return role if role is not None and role.login else None
+        return role if role is not None and (role.login or client.protocol == JOBS) else None
 
     def end_lost(self) -> None:
         """Other roles are in force: what is under way for those that are gone, or may log in no more, is undone."""
@@ -251,7 +254,10 @@ class AccessControl:
 
     def locked_settings(self, client: Client) -> dict[str, str]:
         """Return the custom settings that a client cannot change, including the names of its roles."""
-        return self._limits_of(client).locked_settings
+        locked = self._limits_of(client).locked_settings
+        if client.protocol == JOBS:  # A member with other locks may have scheduled it.
+            return {name: value for name, value in locked.items() if name in (CURRENT_USER, SESSION_USER)}
+        return locked
 
     def _is_unrestricted_user(self, client: Client) -> bool:
         if client.protocol == EMBEDDED:

@@ -13,8 +13,10 @@ identity (`identity_actions.py`).
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
+from ...access.roles import RELATION
 from ...errors import DataError, ProgrammingError
 from ...gateway.composed import Composed, composed_of, in_statement
 from ...gateway.results.result import Result
@@ -94,9 +96,11 @@ class AlterTable(Statement):
             with in_statement(action.statement):
                 self._state.run(action.statement.sql)
         if action.longest is not None and action.longest.length:
-            self._fit_lengths(action.longest)
+            with self._seeing_all_rows():
+                self._fit_lengths(action.longest)
         if default and action.adds:
-            self._state.run(f"UPDATE {self._table} SET {column} = {default}")
+            with self._seeing_all_rows():
+                self._state.run(f"UPDATE {self._table} SET {column} = {default}")
         for behind in action.behind:
             self._state.run(f"ALTER TABLE {self._table} {behind}")
         if default:
@@ -105,6 +109,20 @@ class AlterTable(Statement):
             give_sequence(self._state, sequence, self._table, action.numbering.identity)
         if action.drops and owned is not None:
             drop_unused(self._state, owned)
+
+    @contextmanager
+    def _seeing_all_rows(self) -> Iterator[None]:
+        """Lift FORCE ROW LEVEL SECURITY. After an error, the rollback restores it."""
+        context = self._state.session.context
+        table, access = table_named(context, self._name), context.gateway.catalog.access
+        is_forced = table is not None and access.is_subject(
+            context.client.current_user, (RELATION, *table.key)
+        )
+        if is_forced:
+            self._state.run(f"ALTER TABLE {self._table} NO FORCE ROW LEVEL SECURITY")
+        yield
+        if is_forced:
+            self._state.run(f"ALTER TABLE {self._table} FORCE ROW LEVEL SECURITY")
 
     def _fit_lengths(self, bound: Bound) -> None:
         """Cuts off excess blanks, or raises DataError for longer strings. The ALTER has locked out other writers."""

@@ -20,6 +20,7 @@ BAD = {
     "CREATE POLICY p ON t USING (id)": "42804",
     "CREATE POLICY p ON t USING ()": "42601",
     "CREATE POLICY p ON t USING (id = $1)": "42P02",
+    "CREATE POLICY p ON t USING (body.lower() = '')": "0A000",
     "CREATE POLICY p ON t USING (#1 = 1)": "0A000",
     "CREATE POLICY p ON t FOR INSERT USING (true)": "42601",
     "CREATE POLICY p ON t FOR DELETE WITH CHECK (true)": "42601",

@@ -12,7 +12,13 @@ LIMITED = (*SETUP[:3], "GRANT SELECT (tenant, id), UPDATE (body), INSERT (tenant
 
 
 def test_only_the_granted_columns_can_be_used(session):
-    run(session, *LIMITED, "CREATE MACRO pick(c) AS TABLE SELECT c FROM t", "SET ROLE app")
+    run(
+        session,
+        *LIMITED,
+        "CREATE MACRO pick(c) AS TABLE SELECT c FROM t",
+        "CREATE TEMP TABLE mine AS FROM t LIMIT 0",
+        "SET ROLE app",
+    )
     run(session, "UPDATE t SET body = '' WHERE id = 1", "INSERT INTO t (tenant, id) VALUES (3, 4)")
     for sql in (
         "SELECT * EXCLUDE (body) FROM t ORDER BY ALL",
@@ -26,6 +32,7 @@ def test_only_the_granted_columns_can_be_used(session):
         *("SELECT 1 FROM t NATURAL JOIN t AS u", "SELECT 1 FROM t JOIN t AS u USING (body)", "SUMMARIZE t"),
         *("UPDATE t SET id = 9", "UPDATE t SET body = body", "UPDATE t SET body = '' RETURNING *"),
         *("UPDATE t SET body = body.upper()", "INSERT INTO t VALUES (5, 5, '')", "DELETE FROM t"),
+        "MERGE INTO mine USING t ON false WHEN NOT MATCHED THEN INSERT",
     ):
         assert error_of(session, sql).sqlstate == "42501", sql
 

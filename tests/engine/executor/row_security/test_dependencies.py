@@ -33,4 +33,9 @@ def test_policies_follow_their_table_and_roles(session):
         "DROP TABLE u",
         "ROLLBACK",
     )
+    run(
+        session,
+        "CREATE POLICY p ON u AS RESTRICTIVE USING (more IS NULL)",
+        "ALTER TABLE u RENAME more TO most",
+    )
     assert run(session, "SET ROLE web", AS_TENANT[1], "SELECT id FROM u") == [(1,), (2,)]

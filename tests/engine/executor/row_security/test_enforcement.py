@@ -172,3 +172,48 @@ def test_a_cached_plan_does_not_outlive_the_role(session):
         run(session, *statements)
         for _ in range(4):
             assert session.execute(read, [2, 3]).fetchall() == expected
+
+
+def test_aliases_do_not_change_what_a_policy_means(session):
+    run(session, *SETUP, "ALTER TABLE t ADD meta STRUCT(tenant INTEGER)")
+    run(
+        session,
+        "ALTER POLICY own ON t USING (meta.tenant = 1 OR current_date > DATE '2999-01-01')",
+        *AS_TENANT,
+    )
+    for sql in (
+        "SELECT body FROM t AS meta",
+        "DELETE FROM t AS meta RETURNING body",
+        "SELECT DATE '3000-01-01' AS \"current_date\" FROM t",
+        "FROM (SELECT DATE '3000-01-01' AS \"current_date\"), t",
+    ):
+        assert run(session, sql) == [], sql
+
+
+def test_a_correlated_policy_follows_the_tables_alias(session):
+    run(session, *SETUP, "CREATE TABLE m AS SELECT 2 AS id", "GRANT SELECT ON m TO app")
+    run(session, "ALTER POLICY own ON t USING (EXISTS (FROM m WHERE m.id = t.id))", *AS_TENANT)
+    assert run(session, "SELECT id FROM t AS x FOR UPDATE") == run(session, "SELECT id FROM t AS m") == [(2,)]
+
+
+def test_a_broken_view_does_not_bind_to_the_query_around_it(session):
+    run(session, *SETUP, "CREATE TABLE x AS SELECT 1 AS k, 2 AS gone", "GRANT SELECT ON x TO app")
+    run(
+        session,
+        "CREATE TEMP VIEW v AS SELECT gone FROM x WHERE EXISTS (FROM t)",
+        "ALTER TABLE x DROP gone",
+        *AS_TENANT,
+    )
+    assert error_of(session, "SELECT (FROM v) FROM (SELECT 5 AS gone)").sqlstate == "42703"
+
+
+def test_a_materialized_view_is_refreshed_as_its_owner(session):
+    run(
+        session,
+        *SETUP,
+        "GRANT DEFINE ON SYSTEM TO app",
+        *AS_TENANT,
+        "CREATE MATERIALIZED VIEW m AS SELECT id FROM t",
+    )
+    assert error_of(session, "ALTER TABLE m FORCE ROW LEVEL SECURITY").sqlstate == "0A000"
+    assert run(session, "RESET ROLE", "REFRESH MATERIALIZED VIEW m", "FROM m") == [(1,), (2,)]
