@@ -289,7 +289,12 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "temporaries",
     }
     shows_users |= file.path.startswith(
-        ("engine/postgres/pg_catalog/", "engine/postgres/ddl/", "engine/postgres/settings/")
+        (
+            "engine/postgres/pg_catalog/",
+            "engine/postgres/ddl/",
+            "engine/postgres/settings/",
+            "engine/cdc/mirror/",
+        )
     )
     if file.package == "engine" and not shows_users:
         yield from file.lines_with(r"(?:FROM|JOIN) (?:duckdb_|pragma_database)\w+\(")

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
-from ..gateway.services.subscriptions import SubscriptionStatus
+from ..gateway.services.subscriptions import SubscriptionStatus, VerifiedTable
 from ..retry import attempts
 from ..types import quote_identifier, quote_string
 from .hosts import Open, execute_alone
@@ -33,6 +33,8 @@ class Subscriptions:
         enabled: bool = True,
         create_slot: bool = True,
         slot_name: str | None = None,
+        on_schema_change: str = "follow",
+        failover: bool = False,
     ) -> None:
         """Begin to mirror publications. connection: a libpq connection string or URL. It returns before the copy."""
         names = [publications] if isinstance(publications, str) else publications
@@ -41,7 +43,8 @@ class Subscriptions:
             self._open,
             f"CREATE SUBSCRIPTION {quote_identifier(name)} CONNECTION {quote_string(connection)}"
             f" PUBLICATION {', '.join(map(quote_identifier, names))}"
-            f" WITH (copy_data = {copy_data}, enabled = {enabled}, create_slot = {create_slot}{slot})",
+            f" WITH (copy_data = {copy_data}, enabled = {enabled}, create_slot = {create_slot}{slot},"
+            f" on_schema_change = {quote_string(on_schema_change)}, failover = {failover})",
         )
 
     def enable(self, name: str) -> None:
@@ -52,9 +55,14 @@ class Subscriptions:
         """Pause. The publisher retains WAL meanwhile."""
         self._alter(name, "DISABLE")
 
-    def refresh(self, name: str, *, copy_data: bool = True) -> None:
+    def refresh(self, name: str, *, copy_data: bool = True, resync: bool = False) -> None:
         """Add and release tables as the publications have them now, and copy again those that could not be followed."""
-        self._alter(name, f"REFRESH PUBLICATION WITH (copy_data = {copy_data})")
+        self._alter(name, f"REFRESH PUBLICATION WITH (copy_data = {copy_data}, resync = {resync})")
+
+    def verify(self, name: str) -> list[VerifiedTable]:
+        """Compare the count and checksum of each table with the publisher's."""
+        rows = execute_alone(self._open, f"VERIFY SUBSCRIPTION {quote_identifier(name)}").fetchall()
+        return [VerifiedTable(*row) for row in rows]
 
     def set_connection(self, name: str, connection: str) -> None:
         """Reach the same publisher by other parameters, such as a new password."""
@@ -80,7 +88,8 @@ class Subscriptions:
     def wait(self, name: str, timeout_s: float | None = None) -> SubscriptionStatus:
         """Return when queries see all that the publisher had committed and flushed before this call.
 
-        Raises OperationalError (55000) if the subscription is disabled or stops, and QueryCanceledError after the time.
+        Raises OperationalError (55000) if it is disabled, stops or cannot copy a table, and QueryCanceledError after
+        the time.
         """
         began_s = time.monotonic()
         for _ in attempts(timeout_s, _POLL_S):
@@ -89,6 +98,10 @@ class Subscriptions:
                 reason = f": {status.error}" if status.error else ""
                 raise OperationalError(
                     f'subscription "{name}" is {status.state}{reason}', sqlstate="55000", hint=status.hint
+                )
+            if status.state == "streaming" and status.error:
+                raise OperationalError(
+                    f'subscription "{name}" cannot copy {status.error}', sqlstate="55000", hint=status.hint
                 )
             if status.state == "streaming" and status.lag_s is not None and status.lag_s < waited_s:
                 return status

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 from .. import interruption
-from ..catalog.store import decode
+from ..catalog.store import decode, for_archive
 from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
 from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
@@ -106,7 +106,7 @@ class Backup:
             start=start,
             end=max([start, position, *(file.position for file in files)]),
             end_us=self._source.now_us(),
-            catalog=data,
+            catalog=for_archive(data),
             catalog_position=position,
             files=files,
             new_bytes=sum(one.size_bytes for file in files for one in file.pieces if self._id in one.key),

@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Protocol
 
 from ..catalog.model import Catalog
+from ..catalog.store import for_archive
 from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import OperationalError
 from ..replication import records
@@ -155,7 +156,7 @@ def _record(entry: Entry, parts: Sequence[bytes]) -> Iterator[Record]:
         yield entry.index, 0, Kind.ABORT, transaction, ()
     elif kind is records.Kind.CATALOG:
         record = records.decode(entry.data, parts)
-        yield entry.index, record.time_us, Kind.CATALOG, "", ((0, record.data),)
+        yield entry.index, record.time_us, Kind.CATALOG, "", ((0, for_archive(record.data)),)
     elif kind in _KINDS:
         record = records.decode(entry.data, parts)
         yield entry.index, record.time_us, _KINDS[kind], transaction, [*(record.operations or {}).items()]

@@ -37,7 +37,7 @@ from .model import (
 )
 from .resharding import Layout, Resharding
 from .standby import Source
-from .subscriptions import Subscription
+from .subscriptions import MirroredTable, SourceTable, Subscription
 from .table_options import TableOptions
 from .uncommitted import Image, Level, Uncommitted
 
@@ -63,6 +63,9 @@ _SPARSE: dict[type, tuple[str, ...]] = {
 _ADDED: dict[type, tuple[str, ...]] = {
     ForeignKey: ("on_delete", "on_update"),
     Layout: ("is_rewrite",),
+    MirroredTable: ("keeps_rows", "notices"),
+    SourceTable: ("partitions", "columns_version", "options_version", "omits_deletes"),
+    Subscription: ("stops_on_change", "has_failover", "system_id", "owner", "lacks_password"),
     Table: ("replication",),
     TableOptions: ("ttl_zones", "sort_key"),
 }

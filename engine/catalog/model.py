@@ -553,7 +553,14 @@ class Catalog:
         what is new, and whose default privileges it gets; empty where no statement has made it.
         """
         access = self.access
-        if not (access.owners or access.grants or access.row_security or maker or self.options):
+        if not (
+            access.owners
+            or access.grants
+            or access.row_security
+            or maker
+            or self.options
+            or self.subscriptions
+        ):
             return self
         columns = (one for one in access.grants if one[0].startswith(COLUMN))
         for key in {one[1:] for one in (*columns, *access.row_security)}:
@@ -565,7 +572,10 @@ class Catalog:
         options = {key: one for key, one in self.options.items() if (RELATION, *key) not in gone}
         if len(gone) == len(come) == 1 and next(iter(gone))[0] == next(iter(come))[0]:
             options |= {next(iter(come))[1:]: self.options[key] for key in self.options.keys() - options}
-            return replace(self, access=access.with_renamed(*gone, *come), options=options)
+            mirrors = tuple(one.with_renamed(min(gone)[1:], min(come)[2]) for one in self.subscriptions)
+            return replace(
+                self, access=access.with_renamed(*gone, *come), options=options, subscriptions=mirrors
+            )
         access = access.without_objects(gone) if gone else access
         if maker and access.find(maker) is not None:
             access = access.with_owners(come, maker)

@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ from .archiving import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces
 from .model import Catalog
 from .resharding import Resharding
+from .subscriptions import need_newest_format
 from .triggers import triggers_of
 from .uncommitted import committed_options
 
@@ -194,9 +196,23 @@ def encode(catalog: Catalog) -> bytes:
     return _enclosed(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
 
 
+def for_archive(data: bytes) -> bytes:
+    """Remove the passwords of subscriptions from an encoded catalog."""
+
+    def stripped(catalog: Catalog) -> Catalog:
+        if (uncommitted := catalog.uncommitted) is not None:
+            levels = tuple(replace(level, before=stripped(level.before)) for level in uncommitted.levels)
+            catalog = replace(catalog, uncommitted=replace(uncommitted, levels=levels))
+        return replace(catalog, subscriptions=tuple(one.without_password() for one in catalog.subscriptions))
+
+    return encode(stripped(decode(data))) if b'"conninfo"' in data else data
+
+
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
     if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.needs_newest_format:
+        return FORMAT_WITH_BARE_SHARDS
+    if need_newest_format(catalog.subscriptions) or any(map(catalog.subscription_of, catalog.options)):
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS

@@ -19,7 +19,7 @@ from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
 from ..errors import DataError, as_error
-from ..executor.derived_tables import owner_of
+from ..executor.derived_tables import TTL_JOB, owner_of
 from ..gateway.services.jobs import JobStatus
 from ..gateway.services.sessions import Client
 from ..gateway.shards.names import user_table
@@ -175,7 +175,9 @@ class Jobs:
         if table is None or gateway.open_session is None:
             return None
         zoned = with_server_zone(gateway, options) if options.ttl else options
-        client = replace(owner_of(gateway, table, options), application="jobs")
+        client = replace(
+            owner_of(gateway, table, options), application="jobs", address=TTL_JOB if options.ttl else ""
+        )
         with closing(gateway.open_session(client)) as session:
             self._session = session
             session.execute("BEGIN")

@@ -83,7 +83,11 @@ class CachedPlans:
         if self._context.execution.has_policies or (known is not None and self._is_current(known.epoch)):
             return
         is_settled = not (
-            catalog.uncommitted or catalog.pending or catalog.standby or catalog.resharding.closed
+            catalog.uncommitted
+            or catalog.pending
+            or catalog.standby
+            or catalog.resharding.closed
+            or any(one.outdated for one in catalog.subscriptions)
         )
         if len(sql) <= _LONGEST_TEXT and is_settled and self._is_current(before):
             with suppress(Error):

@@ -74,6 +74,7 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
             if (
                 merged := run_merged(context, statement, lambda one: proceed(context, one, parameters))
             ) is not None:
+                derived_tables.warn_of_stale_tables(context, statement, catalog)
                 return merged
     replaces = statement.verb == "CREATE" and statement.or_replace and statement.object_kind == "TABLE"
     if replaces and not parameters and statement.keywords & {"SHARD", "REFERENCE"}:
@@ -81,4 +82,6 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
 
         if (result := replace_online(context, statement)) is not None:
             return result
-    return proceed(context, statement, parameters)
+    result = proceed(context, statement, parameters)
+    derived_tables.warn_of_stale_tables(context, statement, catalog)
+    return result

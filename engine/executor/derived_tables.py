@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
 from ..catalog.uncommitted import committed_options
-from ..errors import OperationalError, ProgrammingError
+from ..errors import Notice, OperationalError, ProgrammingError
 from ..gateway.services.access_control import JOBS
 from ..gateway.services.sessions import Client
-from ..parser.alter import SORT_ACTIONS, Action
+from ..parser.alter import OPTION_ACTIONS, SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.literals import selects_literals
 from ..parser.mentions import referenced_tables
@@ -30,6 +30,9 @@ if TYPE_CHECKING:
 
 REFRESHING = '"refresh of a materialized view"'
 """The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
+TTL_JOB = "TTL"
+"""This is the address of the client that deletes expired rows. No remote client can choose its address."""
+
 _MAY_READ = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
@@ -50,6 +53,8 @@ def check_write(context: Context, table: Table, sql: str) -> None:
     if not is_guarded(context, table):
         return
     if (owner := context.gateway.catalog.subscription_of(table.key)) is not None:
+        if context.client.address == TTL_JOB:
+            return
         raise OperationalError(
             f'cannot write to table "{table.name}", which subscription "{owner.name}" maintains',
             sqlstate="55000",
@@ -87,11 +92,27 @@ def check_statement(context: Context, statement: Statement) -> None:
         _check_references(context, statement)
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.CREATE_TABLE:
-            for key in _keys(context, statement):
+            for key in () if context.is_subscriber else _keys(context, statement):
                 _check_replaceable(catalog, key)
     options = catalog.options if is_own(context, catalog) else committed_options(catalog)
     if empty := {key for key, one in options.items() if not one.is_populated}:
         _check_populated(context, statement, empty)
+
+
+def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog) -> None:
+    """Warn if a statement has read a mirror that was stale before it began, or is now."""
+    if context.is_subscriber or not before.subscriptions:
+        return
+    stale = {
+        table.key[1]: str(table.stale or f"stale: {one.error}")
+        for catalog in (before, context.gateway.catalog)
+        for one in catalog.subscriptions
+        for table in one.outdated
+    }
+    for name in used_names(context, statement, stale) if stale and statement.kind in _MAY_READ else ():
+        notice = Notice(f'mirrored table "{name}" is {stale[name]}', "01000", severity="WARNING")
+        if notice not in context.notices:
+            context.notices.append(notice)
 
 
 def _check_references(context: Context, statement: Statement) -> None:
@@ -138,16 +159,20 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
 
 
 def _check_mirrors(context: Context, statement: Statement) -> None:
-    """Columns of a mirror may be altered while the subscription is disabled or has stopped."""
+    """Columns of a mirror may be altered while the subscription is disabled, has stopped or cannot copy it."""
     catalog = context.gateway.catalog
-    if context.is_subscriber or not catalog.subscriptions or statement.alteration.action in SORT_ACTIONS:
+    if (
+        context.is_subscriber
+        or not catalog.subscriptions
+        or statement.alteration.action in SORT_ACTIONS | OPTION_ACTIONS
+    ):
         return
     keeps_table = statement.kind is StatementKind.ALTER and statement.alteration.action is not Action.RENAME
     for key in _keys(context, statement):
         if (owner := catalog.subscription_of(key)) is None:
             continue
         can_be_allowed = keeps_table and key in owner.keys
-        if owner.is_active or not can_be_allowed:
+        if not can_be_allowed or (owner.is_active and not owner.table(key).error):
             raise ProgrammingError(
                 f'cannot {statement.verb.lower()} this object because subscription "{owner.name}" '
                 f'maintains table "{key[1]}"',

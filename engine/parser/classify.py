@@ -250,7 +250,7 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN)
     if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
-    if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:2]] == ["SUBSCRIPTION"]:
+    if first in (*_OF_GROUPS, "VERIFY") and [one.upper for one in lexemes[1:2]] == ["SUBSCRIPTION"]:
         return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
     if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")

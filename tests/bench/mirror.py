@@ -19,6 +19,7 @@ import psycopg
 
 from duckraft.engine.types import quote_string
 from duckraft.proxy.client import connect_remote
+from tests.cluster import migrations
 from tests.cluster import mirror as support
 from tests.cluster.operations import operated
 from tests.cluster.processes import PATIENCE_S, alone, node
@@ -43,6 +44,7 @@ _TPCH_KEYS = {
     "nation": "n_nationkey",
     "region": "r_regionkey",
 }
+_UUID_ROWS = 50_000_000
 _TPCH_INDEXES = ("lineitem (l_partkey, l_suppkey)", "orders (o_custkey)")
 """Without them, PostgreSQL needs hours for the correlated subqueries."""
 
@@ -166,6 +168,46 @@ def _faults(nodes):
         return _verdict(operator, server, readings)
 
 
+def _migrations(nodes):
+    with running_server(support.SETTINGS) as server, cluster_of(nodes) as operator:
+        counts, tables = migrations.trial(operator, server, 300, pause_s=0.6, kill_every_s=20)
+        click.echo(
+            f"into {where(operator)}: {dict(counts)}, {counts['wrong']} wrong readings; tables: {dict(tables)}"
+        )
+    return not counts["wrong"] and set(tables) <= {"equal", "stale"}
+
+
+def _random_updates(nodes):
+    """The keys are the hashes of the numbers up to `_UUID_ROWS`."""
+    settings = (*support.SETTINGS, "max_wal_size=4GB", "maintenance_work_mem=1GB")
+    with running_server(settings) as server, cluster_of(nodes, memory_limit="1GB") as operator:
+        publisher, first = Publisher(server.address), operator.cluster["n1"]
+        publisher.run(
+            f"CREATE TABLE t AS SELECT md5(g::text)::uuid AS id, 0 AS n FROM generate_series(1, {_UUID_ROWS}) g;"
+            "ALTER TABLE t ADD PRIMARY KEY (id); CREATE PUBLICATION p FOR TABLE t"
+        )
+        began_s = time.monotonic()
+        support.subscribe(first, server.address)
+        support.wait(first, 3600)
+        click.echo(f"copy of {_UUID_ROWS:,} rows with a UUID key: {time.monotonic() - began_s:.0f} s")
+        script = server.data.with_name("update.sql")
+        script.write_text(
+            f"\\set g random(1, {_UUID_ROWS})\nUPDATE t SET n = n + 1 WHERE id = md5(:g::text)::uuid;"
+        )
+        lags_s = []
+        with support.running_pgbench(server.address, "--rate", "1000", "--file", str(script)):
+            for _ in range(2 * _SECONDS):
+                time.sleep(1)
+                lags_s += first.ask("SELECT lag_s FROM duckraft.subscriptions")[0]
+        support.wait(first)
+        ((here,),), ((there,),) = first.ask("SELECT sum(n) FROM t"), publisher.run("SELECT sum(n) FROM t")
+        click.echo(
+            f"  {there / len(lags_s):.0f} random updates/s: median lag {statistics.median(lags_s):.1f} s,"
+            f" longest {max(lags_s):.1f} s, last {lags_s[-1]:.1f} s; sums {'equal' if here == there else 'DIFFER'}"
+        )
+    return here == there
+
+
 def _copy(nodes):
     with running_server(support.SETTINGS) as server:
         support.initialize(server.address, _GIGABYTE_SCALE)
@@ -286,6 +328,8 @@ PARTS = {
     "lag": _lag,
     "lag-apart": partial(_lag, is_apart=True),
     "faults": _faults,
+    "migrations": _migrations,
+    "random-updates": _random_updates,
     "copy": _copy,
     "large": _large,
     "tpch": _tpch,

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.errors import Error
 from tests.proxy.postgresql import running_server
 
-from . import mirror
+from . import migrations, mirror
 from .operations import operated, wait_for
 from .processes import alone, node
 
@@ -25,7 +25,7 @@ def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
         mirror.initialize(server.address, 1)
         with mirror.running_pgbench(server.address, "--rate", "50"), mirror.reading(first) as readings:
             # The first hits the initial copy.
-            for turn, point in enumerate((mirror.CRASH_POINTS[0], *mirror.CRASH_POINTS)):
+            for turn, point in enumerate(("subscription-copied", *mirror.CRASH_POINTS)):
                 (armed := tmp_path / "armed" / point).touch()
                 if not turn:
                     mirror.subscribe(list(cluster.nodes.values())[-1], f"{server.address} password=hunter2")
@@ -50,3 +50,12 @@ def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
                 one.ask("DELETE FROM pgbench_accounts WHERE aid = 1")
             assert "hunter2" not in one.place.log.read_text()
         assert cluster.bugs() == []
+
+
+def test_generated_migrations_need_no_operator(tmp_path):
+    with (
+        running_server(mirror.SETTINGS) as server,
+        operated(tmp_path, 1, lambda place: [*alone(place), "--allow-files"]) as operator,
+    ):
+        counts, tables = migrations.trial(operator, server, 15, pause_s=0.5, kill_every_s=4)
+    assert (counts["wrong"], tables["equal"], tables["different"]) == (0, 5, 0)

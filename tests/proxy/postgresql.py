@@ -29,7 +29,8 @@ def is_installed() -> bool:
 class PrivateServer:
     """address: as libpq takes it. data: its directory."""
 
-    def __init__(self, directory: Path, user: str | None, settings: Sequence[str]) -> None:
+    def __init__(self, directory: Path, user: str | None, settings: Sequence[str], programs: Path) -> None:
+        self._programs = programs
         with socket.socket() as free:
             free.bind(("127.0.0.1", 0))
             self.port = free.getsockname()[1]
@@ -59,7 +60,7 @@ class PrivateServer:
 
     def _run(self, program: str, *arguments: str) -> None:
         subprocess.run(
-            [_PROGRAMS[-1].with_name(program), "-D", self.data, *arguments],
+            [self._programs / program, "-D", self.data, *arguments],
             user=self._user,
             cwd="/",
             check=True,
@@ -70,18 +71,21 @@ class PrivateServer:
 
 
 @contextmanager
-def running_server(settings: Sequence[str] = ()) -> Iterator[PrivateServer]:
-    """A new, empty server, stopped at the end. settings: such as `fsync=off`."""
+def running_server(settings: Sequence[str] = (), *, is_latest: bool = False) -> Iterator[PrivateServer]:
+    """A new, empty server, stopped at the end. settings: such as `fsync=off`. is_latest: of version 18."""
     check_allowed("PostgreSQL")
     if not is_installed():
         missing("PostgreSQL")
+    programs = os.environ.get("DUCKRAFT_POSTGRESQL_18") if is_latest else _PROGRAMS[-1].parent
+    if not programs:
+        missing("PostgreSQL 18, whose directory of programs DUCKRAFT_POSTGRESQL_18 names,")
     user = _unprivileged() if os.geteuid() == 0 else None
     # Not below a test's own directory, into which only root may look.
     directory = Path(tempfile.mkdtemp(prefix="postgresql-"))
     try:
         if user is not None:
             shutil.chown(directory, user)
-        server = PrivateServer(directory, user, settings)
+        server = PrivateServer(directory, user, settings, Path(programs))
         server.start()
         try:
             yield server

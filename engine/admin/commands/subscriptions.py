@@ -7,16 +7,21 @@ Leaves to others: doing it (`gateway/services/subscriptions.py`), that it comes 
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import astuple, fields
 
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.results.result import Result
-from ...gateway.services.subscriptions import NewSubscription, SubscriptionControl
+from ...gateway.services.subscriptions import NewSubscription, SubscriptionControl, VerifiedTable
 from ...parser.words import Words
+from ...types import Column
 from ..command import Call, Command
 
 _GROUP = "Subscriptions"
 _WITHOUT_EFFECT = ("binary", "streaming", "synchronous_commit", "disable_on_error")
 """Options that only tune PostgreSQL's own subscriber."""
+_VERIFIED = tuple(
+    Column(one.name, "BIGINT" if one.name.endswith("rows") else "VARCHAR") for one in fields(VerifiedTable)
+)
 _TRUTHS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
 
 
@@ -63,14 +68,36 @@ def _options(call: Call, known: Collection[str]) -> dict[str, str]:
     return options
 
 
-def _truth(options: dict[str, str], name: str) -> bool:
-    if (found := _TRUTHS.get(options.get(name, "true").lower())) is None:
+def _truth(options: dict[str, str], name: str, default: str = "true") -> bool:
+    if (found := _TRUTHS.get(options.get(name, default).lower())) is None:
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
     return found
 
 
+def _stops(options: dict[str, str]) -> bool:
+    if (value := options.get("on_schema_change", "follow").lower()) not in ("follow", "stop"):
+        raise ProgrammingError("on_schema_change must be 'follow' or 'stop'", sqlstate="22023")
+    return value == "stop"
+
+
+def _verify(call: Call) -> Result:
+    rows = [astuple(one) for one in _control(call).verify(_name(call))]
+    return Result(_VERIFIED, "VERIFY SUBSCRIPTION", rows=rows, rowcount=len(rows))
+
+
 def _create(call: Call) -> Result:
-    options = _options(call, ("copy_data", "enabled", "create_slot", "slot_name", *_WITHOUT_EFFECT))
+    options = _options(
+        call,
+        (
+            "copy_data",
+            "enabled",
+            "create_slot",
+            "slot_name",
+            "failover",
+            "on_schema_change",
+            *_WITHOUT_EFFECT,
+        ),
+    )
     if options.get("slot_name", "").lower() == "none":
         raise NotSupportedError("a new subscription needs a replication slot", hint="Omit slot_name = NONE.")
     new = NewSubscription(
@@ -81,6 +108,8 @@ def _create(call: Call) -> Result:
         _truth(options, "enabled"),
         _truth(options, "create_slot"),
         options.get("slot_name", ""),
+        _stops(options),
+        _truth(options, "failover", "false"),
     )
     call.tell(_control(call).create(new, _user(call)))
     return Result((), "CREATE SUBSCRIPTION")
@@ -92,8 +121,13 @@ def _alter(call: Call) -> Result:
         case "ENABLE" | "DISABLE" as word:
             control.set_enabled(name, is_enabled=word == "ENABLE")
         case "REFRESH":
-            copy_data = _truth(_options(call, ("copy_data",)), "copy_data")
-            call.tell(control.refresh(name, _user(call), copy_data=copy_data))
+            options = _options(call, ("copy_data", "resync"))
+            copy_data, resync = _truth(options, "copy_data"), _truth(options, "resync", "false")
+            call.tell(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
+        case _ if "mode" in call.arguments.strings:
+            control.set_stops_on_change(
+                name, stops=_stops({"on_schema_change": call.arguments.strings["mode"]})
+            )
         case "CONNECTION":
             control.set_connection(name, call.arguments.strings["conninfo"])
         case _:
@@ -124,13 +158,23 @@ COMMANDS = (
     ),
     Command(
         "ALTER SUBSCRIPTION name {ENABLE | DISABLE | REFRESH PUBLICATION [WITH (option [, …])]"
-        " | CONNECTION 'conninfo' | SET (SLOT_NAME = NONE)}",
+        " | CONNECTION 'conninfo' | SET ({SLOT_NAME = NONE | ON_SCHEMA_CHANGE = 'mode'})}",
         "Resume or pause a subscription, adopt the publisher's current tables, change the connection, or give up the "
         "slot without dropping it. For superusers.",
         "ALTER SUBSCRIPTION shop REFRESH PUBLICATION",
         _GROUP,
         run=_alter,
         refused="42704",
+        is_for_superusers=True,
+    ),
+    Command(
+        "VERIFY SUBSCRIPTION name",
+        "Compare the row count and checksum of each mirrored table with the publisher's, at one LSN. For superusers.",
+        "VERIFY SUBSCRIPTION shop",
+        _GROUP,
+        run=_verify,
+        refused="42704",
+        columns=_VERIFIED,
         is_for_superusers=True,
     ),
     Command(

@@ -21,7 +21,12 @@ if TYPE_CHECKING:
 
 _OF_ARCHIVE = ("archive_stale", "archive_failing", "archive_gap", "backup_overdue")
 _OF_STANDBY = ("standby_behind", "standby_failing")
-_OF_SUBSCRIPTIONS = ("subscription_behind", "subscription_failing", "subscription_retains_wal")
+_OF_SUBSCRIPTIONS = (
+    "subscription_behind",
+    "subscription_failing",
+    "subscription_table_stale",
+    "subscription_retains_wal",
+)
 _OF_GROUPS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
 _OF_AILMENTS = ("disk_full", "memory_low", "node_unwell")
 _SLIGHT_S = 1.0

@@ -368,8 +368,8 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
     Metric(
         "duckraft_subscription_failing",
         MetricKind.GAUGE,
-        "1 while a subscription is retrying or has stopped, else 0.",
-        _of_subscriptions(lambda status: status.state in ("retrying", "stopped")),
+        "1 while a subscription is retrying, has stopped or cannot copy a table, else 0.",
+        _of_subscriptions(lambda status: status.state != "disabled" and status.error is not None),
         ("subscription",),
     ),
     Metric(

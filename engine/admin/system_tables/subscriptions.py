@@ -28,13 +28,17 @@ SUBSCRIPTIONS = SystemTable(
         Shown("tables", "INTEGER", "mirrored tables"),
         Shown("copied_rows", "BIGINT", "progress of the current or last copy"),
         Shown("estimated_rows", "BIGINT", "rows to copy, by the publisher's statistics"),
-        Shown("error", "VARCHAR", "why it is retrying or has stopped"),
+        Shown("error", "VARCHAR", "why it is retrying or has stopped, or a table cannot be copied"),
         Shown("hint", "VARCHAR", "how to fix the error"),
         Shown("lsn", "VARCHAR", "committed position in the publisher's WAL"),
         Shown("as_of", "TIMESTAMPTZ", "all of the publisher's commits up to this time are applied"),
         Shown("source", "VARCHAR", "host, port and database"),
         Shown("publications", "VARCHAR", "publication names"),
         Shown("slot_name", "VARCHAR", "replication slot on the publisher"),
+        Shown(
+            "stale_tables", "VARCHAR", "a line for each table that does not follow, with its time and reason"
+        ),
+        Shown("notices", "VARCHAR", "changed values, kept rows, and published tables without a mirror"),
     ),
     _rows,
 )

@@ -11,7 +11,6 @@ from typing import cast
 
 import pyarrow as pa
 
-from ...catalog.model import Table
 from ...catalog.subscriptions import MirroredTable, SourceColumn
 from ...errors import DataError, ProgrammingError
 from ...gateway.results.result import Result
@@ -19,10 +18,12 @@ from ...gateway.shards.names import user_table
 from ...parser.names import folded
 from ...storage.rows import HANDED_IN
 from ...types import quote_identifier
+from . import records
 from .changes import NetChanges
 from .pgoutput import Values
+from .schema import target_of
 from .sessions import LocalSession
-from .type_mapping import check_fits, converted
+from .type_mapping import converted, losses
 
 _ROWS = quote_identifier(HANDED_IN)
 _Texts = Sequence[pa.Array | pa.ChunkedArray]
@@ -31,12 +32,30 @@ _EQUAL_BUT_DISTINCT = ("INTERVAL", "FLOAT", "DOUBLE")
 
 
 class Applier:
-    """names: the columns of the rows that it gets. All methods raise errors.Error."""
+    """All its methods raise errors.Error.
+
+    names: the columns of the rows that it gets, by default all. overwrites: a new row replaces one with its key.
+    """
 
     def __init__(
-        self, session: LocalSession, mirrored: MirroredTable, table: Table, names: Sequence[str]
+        self,
+        session: LocalSession,
+        subscription: str,
+        mirrored: MirroredTable,
+        names: Sequence[str] = (),
+        *,
+        overwrites: bool = False,
     ) -> None:
-        self._session, self._table = session, user_table(table)
+        table = target_of(session.context.gateway.catalog, mirrored)
+        names = names or [column.name for column in mirrored.source.columns]
+        self._session, self._table, self._subscription, self._mirrored = (
+            session,
+            user_table(table),
+            subscription,
+            mirrored,
+        )
+        self._notices = set(mirrored.notices)
+        self.overwrites = overwrites
         types = {folded(column.name): column.type for column in table.columns}
         if missing := [name for name in names if folded(name) not in types]:
             raise ProgrammingError(f'published column "{missing[0]}" does not exist here', sqlstate="42703")
@@ -46,7 +65,7 @@ class Applier:
         """The positions of the key's columns."""
         key = set(map(folded, mirrored.source.key))
         is_primary = bool(key) and key == set(map(folded, table.primary_key))
-        self._is_complete = mirrored.generation > 0
+        self._is_complete = mirrored.generation > 0 and not overwrites
         """Whether it was copied, so that a missing row means that it has diverged."""
         self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
 
@@ -56,22 +75,45 @@ class Applier:
 
     def insert(self, texts: _Texts) -> None:
         """Insert rows, given as columns of the source's text."""
-        self._insert(range(len(self._columns)), texts).close()
+        self._insert(range(len(self._columns)), texts, self._copy_tail()).close()
+
+    def insert_from(self, table: str) -> int:
+        """Insert the rows of a staging table, and return their number."""
+        names = ", ".join(map(self._name, range(len(self._columns))))
+        self._session.execute(
+            f"INSERT INTO {self._table} AS t ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
+        ).close()
+        return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
+
+    def checksum(self, texts: _Texts | None = None) -> tuple[int, int]:
+        """Return the count and checksum of the table's rows, or of what these rows of the source would be here."""
+        positions = range(len(self._columns))
+        values = (self._name(at) if texts is None else self._value(self._name(at), at) for at in positions)
+        row = f"CAST([{', '.join(f'CAST({value} AS VARCHAR)' for value in values)}] AS VARCHAR)"
+        rows = None if texts is None else self._rows(positions, texts, [one.name for one, _ in self._columns])
+        query = f"SELECT count(*), sum(hash({row})) FROM {self._table if rows is None else _ROWS}"
+        ((count, total),) = self._session.execute(query, None, rows).fetchall()
+        return count, total or 0
+
+    def _copy_tail(self) -> str:
+        return self._on_conflict(range(len(self._columns))) if self.overwrites else ""
 
     def apply(self, net: NetChanges) -> None:
         """Make these changes."""
         deleted, everything = net.deleted_keys, range(len(self._columns))
         if not self._can_upsert:
-            deleted = [*deleted, *(tuple(row[at] for at in self.key) for row in net.updated)]
+            moved = {key for rows in net.patched.values() for key, _ in rows}
+            deleted = [*deleted, *({tuple(row[at] for at in self.key) for row in net.updated} - moved)]
         missing = len(deleted) - self._delete(deleted) if deleted else 0
         if net.deleted_rows:
             missing += sum(net.deleted_rows.values()) - self._delete_copies(net.deleted_rows)
-        if missing > 0 and self._is_complete:
-            raise _diverged()
+        has_ttl = self._mirrored.key in self._session.context.gateway.catalog.options
+        if missing > 0 and self._is_complete and not has_ttl:
+            raise diverged()
         for (known, moves), rows in net.patched.items():
             count = (self._update if moves or not self._can_upsert else self._patch)(known, rows)
             if count != len(rows):
-                raise _diverged()
+                raise diverged()
         if whole := net.updated + net.inserted:
             tail = self._on_conflict(everything) if net.updated and self._can_upsert else ""
             self._insert(everything, _texts(whole, everything), tail).close()
@@ -147,7 +189,14 @@ class Applier:
         self, positions: Sequence[int], texts: _Texts, names: Sequence[str], **more: Sequence[int]
     ) -> pa.RecordBatchReader:
         for at, column in zip(positions, texts, strict=True):
-            check_fits(column, *self._columns[at])
+            for notice in losses(column, *self._columns[at]):
+                if at in self.key:  # Distinct rows could become one.
+                    raise DataError(f"{notice}, which is not possible in a key", sqlstate="22003")
+                if notice not in self._notices:
+                    records.add_notice(
+                        self._session.context.gateway, self._subscription, self._mirrored.source, notice
+                    )
+                    self._notices.add(notice)
         return pa.table({**dict(zip(names, texts, strict=True)), **more}).to_reader()
 
     def _name(self, at: int) -> str:
@@ -161,7 +210,8 @@ class Applier:
         return f"CAST({value} AS VARCHAR)" if self._columns[at][1].startswith(_EQUAL_BUT_DISTINCT) else value
 
 
-def _diverged() -> DataError:
+def diverged() -> DataError:
+    """Return the error for a change whose row is missing."""
     return DataError(
         "an update or delete is for a row that does not exist here",
         sqlstate="22000",

@@ -90,6 +90,27 @@ class KeyedChanges:
         return net
 
 
+class OverwritingChanges(KeyedChanges):
+    """These are for a table that may already have the keys that are inserted."""
+
+    def __init__(self, key: Sequence[int]) -> None:
+        super().__init__(key)
+        self._written: set[Values] = set()
+
+    def add(self, change: Change) -> bool:
+        """As `KeyedChanges.add`."""
+        if (is_added := super().add(change)) and change.new is not None:
+            self._written.add(self._key_of(_completed(change.new, change.old) if change.old else change.new))
+        return is_added
+
+    def net(self) -> NetChanges:
+        """Every row that was written replaces the stored one, even if it was deleted afterwards."""
+        net = super().net()
+        sources = {key for rows in net.patched.values() for key, _ in rows}
+        replaced = self._written - sources - set(map(self._key_of, net.updated + net.inserted))
+        return NetChanges(list({*net.deleted_keys, *replaced}), {}, net.patched, net.updated + net.inserted)
+
+
 class KeylessChanges:
     """Of a table without a key, which may have equal rows."""
 

@@ -30,7 +30,8 @@ _SETTINGS = """
     SET search_path = pg_catalog; SET standard_conforming_strings = on; SET row_security = off;
     SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; SET extra_float_digits = 3;
     SET bytea_output = hex; SET statement_timeout = 0; SET lock_timeout = 0;
-    SET idle_in_transaction_session_timeout = 0
+    SET idle_in_transaction_session_timeout = 0; SET jit = off;
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_session_timeout')
 """
 
 

@@ -1,4 +1,5 @@
-"""Which errors stop a subscription, and what a user can do about them. All others are retried for ever."""
+"""This module says which errors stop a table or a subscription, and what a user can do about them. All others are
+retried for ever."""
 
 from __future__ import annotations
 
@@ -7,18 +8,18 @@ from contextlib import contextmanager
 
 from ...catalog.subscriptions import MirroredTable
 from ...errors import Error, OperationalError, ProgrammingError
-from .source import SlotState
+from .connection import SourceError
 
-_LASTING = ("0A", "22", "23", "42", "XX")
+_LASTING = ("0A", "22", "23", "2B", "42", "XX")
 """Classes of SQLSTATEs that come of data, definitions or a bug, so that a retry would only repeat them."""
 
 
 class TableError(ProgrammingError):
-    """A lasting error about one table, which REFRESH PUBLICATION then copies again. oid: of its source."""
+    """It is about one table, which then needs a copy. oid: of its source."""
 
     def __init__(self, table: MirroredTable, message: str, sqlstate: str, hint: str) -> None:
         super().__init__(f'table "{table.name}": {message}', sqlstate=sqlstate, hint=hint)
-        self.oid = table.source.oid
+        self.oid, self.key, self.reason = table.source.oid, table.key, message
 
 
 class RestartError(OperationalError):
@@ -26,8 +27,11 @@ class RestartError(OperationalError):
 
 
 def is_lasting(error: Error) -> bool:
-    """Whether it stops a subscription."""
-    return error.sqlstate.startswith(_LASTING)
+    """Return whether a retry would only repeat it."""
+    # The publisher reports a relation that concurrent DDL has removed as an internal error.
+    return error.sqlstate.startswith(_LASTING) and not (
+        isinstance(error, SourceError) and error.sqlstate == "XX000"
+    )
 
 
 @contextmanager
@@ -52,21 +56,3 @@ def unfollowable(subscription: str, table: MirroredTable, reason: str) -> TableE
     """The error for a change of a published table that needs a user's consent."""
     hint = f"Run ALTER SUBSCRIPTION {subscription} REFRESH PUBLICATION to adopt the change and copy the table again."
     return TableError(table, f"cannot follow a change on the publisher: {reason}", "0A000", hint)
-
-
-def check_slot(slot: str, state: SlotState, applied_lsn: int) -> None:
-    """Raise ProgrammingError unless a slot still has all changes from an LSN on."""
-    if state.confirmed_lsn is None:
-        reason = "does not exist in the published database"
-    elif state.is_lost:
-        reason = "was invalidated because it exceeded max_slot_wal_keep_size"
-    elif state.confirmed_lsn > applied_lsn:
-        reason = "was advanced by another consumer, or this database is an older copy"
-    else:
-        return
-    raise ProgrammingError(
-        f'replication slot "{slot}" {reason}',
-        sqlstate="42704",
-        hint="If the connection leads to the wrong server or database, correct it with ALTER SUBSCRIPTION. Otherwise"
-        " changes are missing: drop the subscription and its tables, and create it again.",
-    )

@@ -9,6 +9,7 @@ from ...catalog.subscriptions import ORIGINS
 from ...errors import ProgrammingError, SerializationError
 from ...lazy import dataclass
 from ...transactions.prepared import ON_MOST_NODES
+from .pgoutput import Begin
 from .sessions import LocalSession
 
 _TABLE = ".".join(ORIGINS)
@@ -25,6 +26,8 @@ class Origin:
     lsn: int
     generation: int
     as_of_us: int
+    last_commit: Begin | None = None
+    """This is the last transaction that the publisher has sent before the LSN, if that is known."""
 
 
 def create(session: LocalSession, name: str, lsn: int) -> None:
@@ -33,9 +36,12 @@ def create(session: LocalSession, name: str, lsn: int) -> None:
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {ORIGINS[0]}").close()
         session.execute(
             f"CREATE TABLE {_TABLE} (subscription VARCHAR PRIMARY KEY, lsn BIGINT, generation BIGINT,"
-            " as_of_us BIGINT) SHARD BY HASH (subscription) SHARDS 1 ON ALL NODES"
+            " as_of_us BIGINT, last_commit VARCHAR) SHARD BY HASH (subscription) SHARDS 1 ON ALL NODES"
         ).close()
-    session.execute(f"INSERT OR REPLACE INTO {_TABLE} VALUES (?, ?, 0, 0)", [name, lsn]).close()
+    session.execute(
+        f"INSERT OR REPLACE INTO {_TABLE} (subscription, lsn, generation, as_of_us) VALUES (?, ?, 0, 0)",
+        [name, lsn],
+    ).close()
 
 
 def drop(session: LocalSession, name: str) -> None:
@@ -48,10 +54,14 @@ def drop(session: LocalSession, name: str) -> None:
 
 def read(session: LocalSession, name: str) -> Origin:
     """It locks the row, and so waits for a batch whose outcome a failover has left open."""
-    query = f"SELECT lsn, generation, as_of_us FROM {_TABLE} WHERE subscription = ? FOR UPDATE"
-    has_table = session.context.gateway.catalog.table(*ORIGINS) is not None
-    for row in session.execute(query, [name]).fetchall() if has_table else ():
-        return Origin(*row)
+    table = session.context.gateway.catalog.table(*ORIGINS)
+    if table is not None and table.columns[-1].name != "last_commit":
+        session.execute(f"ALTER TABLE {_TABLE} ADD COLUMN IF NOT EXISTS last_commit VARCHAR").close()
+    query = f"SELECT lsn, generation, as_of_us, last_commit FROM {_TABLE} WHERE subscription = ? FOR UPDATE"
+    for lsn, number, as_of_us, text in session.execute(query, [name]).fetchall() if table else ():
+        # The text begins with its row's LSN, since a node of an earlier release would advance only that.
+        of_lsn, *commit = map(int, (text or "0").split())
+        return Origin(lsn, number, as_of_us, Begin(*commit) if commit and of_lsn == lsn else None)
     raise ProgrammingError(
         "CREATE SUBSCRIPTION was interrupted",
         sqlstate="42704",
@@ -59,19 +69,20 @@ def read(session: LocalSession, name: str) -> Origin:
     )
 
 
-def begin(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
-    """Begin the transaction of a batch, and lock its origin. new: where it will end, as far as that is known."""
-    if session.context.connections.transactions.explicit is None:  # Else DDL has begun it.
-        session.execute("BEGIN").close()
-    advance(session, name, expected, new)
+def generation(session: LocalSession, name: str) -> int:
+    """Return that of an origin, without a lock."""
+    return int(
+        session.execute(f"SELECT generation FROM {_TABLE} WHERE subscription = ?", [name]).fetchall()[0][0]
+    )
 
 
 def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
     """Change the origin, unless another worker has."""
+    commit = " ".join(map(str, (new.lsn, *(new.last_commit or ()))))
     result = session.execute(
-        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?"
+        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?, last_commit = ?"
         " WHERE subscription = ? AND lsn = ? AND generation = ?",
-        [new.lsn, new.generation, new.as_of_us, name, expected.lsn, expected.generation],
+        [new.lsn, new.generation, new.as_of_us, commit, name, expected.lsn, expected.generation],
     )
     if result.rowcount != 1:
         raise SerializationError("another node has advanced the subscription")

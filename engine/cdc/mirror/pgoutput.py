@@ -23,16 +23,16 @@ Values: TypeAlias = tuple[bytes | Unchanged | None, ...]
 
 
 class Begin(NamedTuple):
-    """commit_lsn: where the transaction's commit record starts."""
+    """commit_lsn: where the transaction's commit record starts. time_us: since 1970, by the source's clock."""
 
     commit_lsn: int
+    time_us: int
 
 
 class Commit(NamedTuple):
-    """end_lsn: where that record ends. time_us: since 1970, by the source's clock."""
+    """end_lsn: where that record ends."""
 
     end_lsn: int
-    time_us: int
 
 
 class Relation(NamedTuple):
@@ -91,10 +91,10 @@ def decode(data: bytes) -> Message | None:
         new = _values(data, end + 1)[0] if kind == _UPDATE else None
         return Change(oid, False, first, new, which == _FULL)
     if kind == _BEGIN:
-        return Begin(*struct.unpack_from("!Q", data, _BODY))
+        commit_lsn, time_us = struct.unpack_from("!Qq", data, _BODY)
+        return Begin(commit_lsn, time_us + _EPOCH_US)
     if kind == _COMMIT:
-        end_lsn, time_us = struct.unpack_from("!9xQq", data, _BODY)
-        return Commit(end_lsn, time_us + _EPOCH_US)
+        return Commit(*struct.unpack_from("!9xQ", data, _BODY))
     if kind == _RELATION:
         return _relation(data)
     if kind == _TRUNCATE:

@@ -8,8 +8,12 @@ from __future__ import annotations
 
 import time
 from collections import deque
+from datetime import UTC, datetime
 
+from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error
+from ...gateway.services.subscriptions import SubscriptionStatus
+from .pgoutput import lsn_text
 from .source import SlotState
 
 _SAMPLES = 600
@@ -19,7 +23,9 @@ class Progress:
     """lsn: the last committed one. error: what has ended the last attempt, until one gets further."""
 
     def __init__(self) -> None:
-        self.is_copying = False
+        self.unmirrored: list[str] = []
+        """It says why published tables have no mirror."""
+        self.copy_error: Error | None = None
         self.copied_rows: int | None = None
         self.estimated_rows: int | None = None
         self.retained_bytes: int | None = None
@@ -50,3 +56,54 @@ class Progress:
         while self._unreached and self._unreached[0].wal_lsn <= lsn:
             time_us = max(time_us, self._unreached.popleft().time_us)
         self.as_of_us = max(self.as_of_us, time_us)
+
+
+def status_of(
+    subscription: Subscription, progress: Progress | None, lag_s: float | None
+) -> SubscriptionStatus:
+    """Return the row of `duckraft.subscriptions`. Only the primary has a progress."""
+    known, tables = progress or Progress(), subscription.tables
+    error, hint = next(((one.error, one.stale.hint) for one in tables if one.stale and one.error), ("", ""))
+    state: str | None = None
+    if not subscription.is_active:
+        state, error, hint = (
+            "stopped" if subscription.is_enabled else "disabled",
+            subscription.error,
+            subscription.hint,
+        )
+    elif (failure := known.error or known.copy_error) is not None:
+        state, error, hint = "retrying", failure.message, failure.hint or ""
+    elif progress is not None:
+        is_copying = any(one.stale and not (one.error or one.is_gone) for one in tables)
+        state = "starting" if not known.lsn else "copying" if is_copying else "streaming"
+    notices = [
+        *known.unmirrored,
+        *(f'table "{one.name}": {text}' for one in tables for text in _notices(one)),
+    ]
+    return SubscriptionStatus(
+        subscription.name,
+        state,
+        None if lag_s is None else round(lag_s, 3),
+        known.retained_bytes,
+        len(tables),
+        known.copied_rows,
+        known.estimated_rows,
+        error or None,
+        hint or None,
+        lsn_text(known.lsn) if known.lsn else None,
+        datetime.fromtimestamp(known.as_of_us / 1e6, UTC) if known.as_of_us else None,
+        subscription.address,
+        ", ".join(subscription.publications),
+        subscription.slot or None,
+        "\n".join(f'"{one.name}" is {one.stale}' for one in tables if one.stale) or None,
+        "\n".join(notices) or None,
+    )
+
+
+def _notices(table: MirroredTable) -> tuple[str, ...]:
+    kept = "it keeps rows that the publisher lacks, until REFRESH PUBLICATION WITH (resync = true)"
+    return (
+        (*table.notices, kept)
+        if table.keeps_rows and not (table.stale or table.source.omits_deletes)
+        else table.notices
+    )

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from ...catalog.subscriptions import Subscription
+from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription, need_newest_format
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
+from ...gateway.table_format import check_upgraded
 
 
 def find(gateway: Gateway, name: str) -> Subscription:
@@ -26,6 +27,33 @@ def update(gateway: Gateway, name: str, changed: Callable[[Subscription], Subscr
         _publish(gateway, name, changed(find(gateway, name)))
 
 
+def put_table(gateway: Gateway, name: str, table: MirroredTable) -> None:
+    """Add or replace the record of a table. It keeps the notices that it has got meanwhile."""
+
+    def changed(subscription: Subscription) -> Subscription:
+        known = subscription.table(table.key) if table.key in subscription.keys else table
+        return subscription.with_table(replace(table, notices=known.notices))
+
+    update(gateway, name, changed)
+
+
+def add_notice(gateway: Gateway, name: str, source: SourceTable, text: str) -> None:
+    """Record that some values of a table were changed on arrival."""
+
+    def noted(table: MirroredTable) -> MirroredTable:
+        is_meant = table.source.oid == source.oid or (table.source.schema, table.name) == (
+            source.schema,
+            source.name,
+        )
+        return (
+            replace(table, notices=(*table.notices, text))
+            if is_meant and text not in table.notices
+            else table
+        )
+
+    update(gateway, name, lambda one: replace(one, tables=tuple(map(noted, one.tables))))
+
+
 def put(gateway: Gateway, name: str, subscription: Subscription | None) -> None:
     """Add one, or with None remove it."""
     with gateway.write_lock:
@@ -39,4 +67,6 @@ def _publish(gateway: Gateway, name: str, subscription: Subscription | None) -> 
         catalog, subscriptions=tuple(one for _, one in sorted(by_name.items()) if one is not None)
     )
     if changed.subscriptions != catalog.subscriptions:
+        if need_newest_format(changed.subscriptions) and not need_newest_format(catalog.subscriptions):
+            check_upgraded(gateway, "copy", "mirrored tables")
         gateway.catalogs.publish(changed)

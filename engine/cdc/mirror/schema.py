@@ -1,13 +1,8 @@
-"""Local tables for published ones, and which changes of a published table can be followed.
-
-The stream carries no DDL, so the source's catalog is compared with what was last seen of it. That catalog may be ahead
-of the stream. This is harmless: a column that is added early has the value that old rows will have, and a new copy is
-of a later snapshot. All functions raise errors.Error.
-"""
+"""This module creates and alters the local tables for published ones. All its functions raise errors.Error."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 import pyarrow as pa
@@ -17,13 +12,17 @@ from ...catalog.subscriptions import MirroredTable, SourceColumn, SourceTable
 from ...catalog.triggers import triggers_of
 from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...gateway.home import HOME
+from ...parser.mentions import identifiers
 from ...parser.names import folded
 from ...types import quote_identifier, quote_string
-from . import source
+from . import publications
 from .connection import Connection
 from .sessions import LocalSession
-from .type_mapping import check_fits, converted, local_type
+from .type_mapping import converted, local_type, losses
 
+NEW = "it has not been copied yet"
+
+_INTEGERS = ("SMALLINT", "INTEGER", "BIGINT")
 _NOT_INDEXABLE = ("[]", "JSON", "INTERVAL")
 _DATABASES = ("temp", "system", HOME)
 """DuckDB cannot tell schemas of these names from its databases."""
@@ -32,6 +31,12 @@ _DATABASES = ("temp", "system", HOME)
 def local_name(published: SourceTable) -> tuple[str, str]:
     """PostgreSQL's default schema is DuckDB's."""
     return ("main" if published.schema == "public" else published.schema), published.name
+
+
+def local_key(published: SourceTable) -> tuple[str, str]:
+    """Return the key of its `local_name` in the catalog."""
+    schema, name = local_name(published)
+    return schema.lower(), name.lower()
 
 
 def check_names(tables: Collection[SourceTable]) -> None:
@@ -66,10 +71,8 @@ def target_of(catalog: Catalog, mirrored: MirroredTable) -> Table:
     table = catalog.listed_table(*mirrored.key)
     if table is None:
         raise ProgrammingError(f'table "{mirrored.name}" does not exist', sqlstate="42P01")
-    if table.key in catalog.options:
-        raise NotSupportedError(
-            f'table "{table.name}" cannot be mirrored because it has a TTL or is a materialized view'
-        )
+    if table.key in catalog.options and catalog.options[table.key].query:
+        raise NotSupportedError(f'table "{table.name}" cannot be mirrored because it is a materialized view')
     if (
         catalog.linked_with(table)[1:]
         or table.foreign_keys
@@ -82,10 +85,16 @@ def target_of(catalog: Catalog, mirrored: MirroredTable) -> Table:
     return table
 
 
-def create_table(session: LocalSession, mirrored: MirroredTable, *, replaces: bool = False) -> None:
+def create_table(
+    session: LocalSession,
+    mirrored: MirroredTable,
+    types: Mapping[str, str] | None = None,
+    *,
+    replaces: bool = False,
+) -> None:
     """Create it, sharded by its key. Other constraints are the source's to enforce."""
     published = mirrored.source
-    types = {column.name: local_type(column) for column in published.columns}
+    types = types or {column.name: local_type(column) for column in published.columns}
     parts = [f"{quote_identifier(name)} {kind}" for name, kind in types.items()]
     key = ", ".join(map(quote_identifier, published.key))
     layout = "EVENLY"
@@ -97,10 +106,10 @@ def create_table(session: LocalSession, mirrored: MirroredTable, *, replaces: bo
     session.execute(f"{verb} TABLE {sql_name(mirrored)} ({', '.join(parts)}) SHARD BY {layout}").close()
 
 
-def conflict(before: SourceTable, now: SourceTable | None) -> str:
-    """Why a table cannot be followed without losing something here, which a user has to agree to; empty if it can."""
-    if now is None:
-        return "it was dropped, or removed from the publication"
+def conflict(before: SourceTable, now: SourceTable) -> str:
+    """Return why a table cannot be followed without losing something here, or nothing if it can."""
+    if now.oid != before.oid:
+        return "it was dropped or renamed, and another table has its name"
     columns = {column.number: column for column in now.columns}
     for old in before.columns:
         new = columns.get(old.number)
@@ -118,7 +127,7 @@ def add_columns(
 ) -> bool:
     """Follow a change without a `conflict` in place. False if only a new copy can tell the values of existing rows."""
     before = mirrored.source
-    if (now.storage, now.membership) != (before.storage, before.membership):
+    if now.storage != before.storage:
         return False
     old = {column.number: column for column in before.columns}
     present = _types(session, mirrored)
@@ -127,46 +136,90 @@ def add_columns(
             if not set(old[column.number].labels) <= set(column.labels):
                 return False
             continue
-        values = source.values_of_old_rows(connection, now, column)
+        values = publications.values_of_old_rows(connection, now, column)
         if column.number <= before.last_number or folded(column.name) in present or len(values) != 1:
             return False
         try:
             _add_column(session, mirrored, column, values.pop())
         except DataError:
-            return False  # The copy says which value it is.
+            return False  # The copy records the loss.
     return True
 
 
-def add_empty_columns(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> None:
-    """Give a table the published columns that it lacks, for a copy to fill."""
+def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> dict[str, str]:
+    """Return the types that `adopt` gives the published columns. A type that the user has chosen stays."""
     present = _types(session, mirrored)
+    old_names = {new: old for old, new in _renames(mirrored, now, present).items()}
+    ours = {(folded(one.name), local_type(one)) for one in mirrored.known_columns}
+    published, types = {name for name, _ in ours}, {}
     for column in now.columns:
-        if folded(column.name) not in present:
-            _add_column(session, mirrored, column, None)
-
-
-def adopt_conflicts(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> None:
-    """Then make the changes that lose values. In the transaction of the copy, so that nobody sees them missing."""
-    before = mirrored.source
-    if mirrored.is_created and _key_types(before) != _key_types(now):
-        create_table(session, replace(mirrored, source=now), replaces=True)
-        return
-    wanted, present = {folded(column.name): column for column in now.columns}, _types(session, mirrored)
-    obsolete = [
-        old
-        for old in before.columns
-        if (new := wanted.get(folded(old.name))) is None
-        # A type that the user has chosen stays, as does that of the user's key.
-        or (
-            local_type(new) != local_type(old) == present.get(folded(old.name)) and old.name not in before.key
+        name = old_names.get(column.name, folded(column.name))
+        is_chosen = (
+            name in present
+            and (name, present[name]) not in ours
+            and (name in published or not mirrored.is_created)
         )
+        types[column.name] = present[name] if is_chosen else local_type(column)
+    return types
+
+
+def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, keeps_rows: bool) -> None:
+    """Alter a table for a copy, in its transaction. keeps_rows: its rows stay, so their values must survive."""
+    table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
+    renames, wanted = _renames(mirrored, now, present), wanted_types(session, mirrored, now)
+    key = {folded(renames.get(folded(name), name)): present[folded(name)] for name in table.primary_key}
+    new_key = {folded(name): wanted[name] for name in now.key}
+    new_key = {} if any(kind.endswith(_NOT_INDEXABLE) for kind in new_key.values()) else new_key
+    has_same_key = key.keys() == new_key.keys() and all(_is_widened(key[name], new_key[name]) for name in key)
+    if keeps_rows and not (key and has_same_key):
+        raise NotSupportedError(
+            "it may have rows that the publisher lacks, and no unchanged key by which a copy could keep them",
+            hint="Save those rows, and add WITH (resync = true) to the following statement.",
+        )
+    obsolete = {folded(one.name) for one in mirrored.known_columns} - set(map(folded, wanted))
+    if mirrored.is_created and not has_same_key:
+        kept = [sql for sql in indexes(session, mirrored) if obsolete.isdisjoint(identifiers(sql))]
+        create_table(session, replace(mirrored, source=now), wanted, replaces=True)
+        for sql in kept:
+            session.execute(sql).close()
+        return
+    actions = [
+        f"RENAME COLUMN {quote_identifier(old)} TO {quote_identifier(new)}" for old, new in renames.items()
     ]
-    for old in obsolete:
-        alter, name = f"ALTER TABLE {sql_name(mirrored)}", quote_identifier(old.name)
-        if (new := wanted.get(folded(old.name))) is None:
-            session.execute(f"{alter} DROP COLUMN IF EXISTS {name}").close()
-        else:
-            session.execute(f"{alter} ALTER COLUMN {name} TYPE {local_type(new)} USING NULL").close()
+    present = {folded(renames.get(name, name)): kind for name, kind in present.items()}
+    for name, kind in wanted.items():
+        if (old := present.get(folded(name))) is None:
+            actions.append(f"ADD COLUMN {quote_identifier(name)} {kind}")
+        elif old != kind:
+            using = "" if keeps_rows or _is_widened(old, kind) else " USING NULL"
+            actions += [
+                f"ALTER COLUMN {quote_identifier(name)} {one}"
+                for one in ("DROP DEFAULT", f"TYPE {kind}{using}")
+            ]
+    for action in (
+        *actions,
+        *(f"DROP COLUMN {quote_identifier(name)}" for name in sorted(obsolete & present.keys())),
+    ):
+        session.execute(f"ALTER TABLE {sql_name(mirrored)} {action}").close()
+
+
+def indexes(session: LocalSession, mirrored: MirroredTable) -> list[str]:
+    """Return the statements that create a table's indexes."""
+    query = "SELECT sql FROM duckdb_indexes() WHERE lower(schema_name) = ? AND lower(table_name) = ?"
+    return [sql for (sql,) in session.execute(query, mirrored.key).fetchall()]
+
+
+def _renames(mirrored: MirroredTable, now: SourceTable, present: Collection[str]) -> dict[str, str]:
+    """Return the new names of local columns. One whose new name is still in use gets its values from the copy."""
+    names = {one.number: one.name for one in now.columns if folded(one.name) not in present}
+    old = {one.number: folded(one.name) for one in mirrored.known_columns if folded(one.name) in present}
+    return {
+        old[number]: names[number] for number in old.keys() & names.keys() if now.oid == mirrored.source.oid
+    }
+
+
+def _is_widened(old: str, new: str) -> bool:
+    return old == new or (old in _INTEGERS and new in _INTEGERS[_INTEGERS.index(old) :])
 
 
 def sql_name(mirrored: MirroredTable) -> str:
@@ -180,7 +233,8 @@ def _add_column(
     """text: the value of existing rows. It stays the default, for rows of the stream that are older than the column."""
     kind, default = local_type(column), ""
     if text is not None:
-        check_fits(pa.array([text]), column, kind)
+        if loss := next(losses(pa.array([text]), column, kind), None):
+            raise DataError(loss)
         ((value,),) = session.execute(
             f"SELECT CAST({converted(quote_string(text), column, kind)} AS VARCHAR)"
         ).fetchall()
@@ -193,8 +247,3 @@ def _add_column(
 def _types(session: LocalSession, mirrored: MirroredTable) -> dict[str, str]:
     table = target_of(session.context.gateway.catalog, mirrored)
     return {folded(column.name): column.type for column in table.columns}
-
-
-def _key_types(table: SourceTable) -> list[tuple[str, str]]:
-    types = {column.name: local_type(column) for column in table.columns}
-    return [(name, types[name]) for name in table.key]

@@ -12,20 +12,19 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
-from datetime import UTC, datetime
 
 from ... import interruption
 from ...catalog.standby import takes_no_changes
-from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription
+from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, Notice, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
-from ...gateway.services.subscriptions import NewSubscription, SubscriptionStatus
-from ...parser.names import folded
+from ...gateway.services.subscriptions import NewSubscription, SubscriptionStatus, VerifiedTable
 from ...threads import close_at_exit
-from . import origins, records, schema, source
+from . import continuity, origins, publications, records, schema, source, verification
 from .connection import Connection, SourceError, address_of
-from .pgoutput import lsn_text
-from .progress import Progress
+from .copier import drop_staging_tables
+from .migrations import matched, new_table
+from .progress import status_of
 from .sessions import LocalSession, OpenSession, subscriber_session
 from .worker import Worker
 
@@ -47,21 +46,30 @@ class SubscriptionService:
 
     def create(self, new: NewSubscription, user: str) -> Sequence[Notice]:
         subscription = Subscription(
-            new.name, new.conninfo, address_of(new.conninfo), new.publications, _slot_name(new), new.enabled
+            new.name,
+            new.conninfo,
+            address_of(new.conninfo),
+            new.publications,
+            _slot_name(new),
+            new.enabled,
+            stops_on_change=new.stops_on_change,
+            has_failover=new.failover,
+            owner=user,
         )
         with (
             self._changing(new.name, is_new=True),
             closing(Connection(new.conninfo, interruption.check)) as connection,
         ):
-            source.check_can_publish(connection)
-            self._planned(subscription, connection, copy_data=new.copy_data)
+            source.check_can_publish(connection, has_failover=new.failover)
+            with subscriber_session(self._open_session, new.name, user) as session:
+                _planned(session, connection, subscription, copy_data=new.copy_data)
             _check_slot_is_free(connection, subscription.slot, is_wanted=not new.create_slot)
             records.put(self._gateway, new.name, subscription)
             try:
                 interruption.go_on()  # The slot may have to wait, and all this is undone if it fails.
                 with subscriber_session(self._open_session, new.name, user) as session:
                     if new.create_slot:
-                        source.create_slot(connection, subscription.slot)
+                        source.create_slot(connection, subscription.slot, has_failover=new.failover)
                     origins.create(
                         session, new.name, source.slot_state(connection, subscription.slot).confirmed_lsn or 0
                     )
@@ -78,21 +86,41 @@ class SubscriptionService:
         )
         return [*created, *notices]
 
-    def refresh(self, name: str, user: str, *, copy_data: bool) -> Sequence[Notice]:
+    def refresh(self, name: str, user: str, *, copy_data: bool, resync: bool = False) -> Sequence[Notice]:
         with self._changing(name), subscriber_session(self._open_session, name, user) as session:
             subscription = _with_slot(records.find(self._gateway, name))
             with closing(Connection(subscription.conninfo, interruption.check)) as connection:
-                return self._refresh(session, connection, subscription, copy_data=copy_data)
+                subscription = self._repositioned(session, connection, subscription)
+                return self._refresh(session, connection, subscription, copy_data=copy_data, resync=resync)
+
+    def verify(self, name: str) -> Sequence[VerifiedTable]:
+        with (
+            subscriber_session(self._open_session, name) as session,
+            closing(
+                Connection(
+                    records.find(self._gateway, name).conninfo, interruption.check, is_replication=True
+                )
+            ) as snapshot,
+        ):
+            with self._changing(name):
+                aligned = verification.align(session, snapshot, records.find(self._gateway, name))
+            interruption.go_on()
+            return verification.compare(session, snapshot, *aligned)
+
+    def set_stops_on_change(self, name: str, *, stops: bool) -> None:
+        self._alter(name, lambda one: replace(one, stops_on_change=stops))
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
         if is_enabled:
-            self._alter(name, lambda one: replace(_with_slot(one).with_error(), is_enabled=True))
+            self._alter(name, lambda one: replace(_without_errors(_with_slot(one)), is_enabled=True))
         else:
             self._alter(name, lambda one: replace(one, is_enabled=False))
 
     def set_connection(self, name: str, conninfo: str) -> None:
         address = address_of(conninfo)
         self._alter(name, lambda one: replace(one, conninfo=conninfo, address=address))
+        if (subscription := records.find(self._gateway, name)).lacks_password and subscription.slot:
+            self.refresh(name, subscription.owner, copy_data=True)
 
     def release_slot(self, name: str) -> None:
         self._alter(name, lambda one: replace(one, slot="", is_enabled=False))
@@ -103,8 +131,10 @@ class SubscriptionService:
 
     def statuses(self) -> Sequence[SubscriptionStatus]:
         workers = self._workers if self._gateway.makes_changes else {}
+        # The lag comes first: a table is marked stale before the others move on.
+        lags_s = {name: worker.progress.lag_s for name, worker in list(workers.items())}
         return [
-            _status(one, None if (worker := workers.get(one.name)) is None else worker.progress)
+            status_of(one, workers[one.name].progress if one.name in lags_s else None, lags_s.get(one.name))
             for one in self._gateway.catalog.subscriptions
         ]
 
@@ -160,6 +190,7 @@ class SubscriptionService:
             raise
         records.put(self._gateway, name, None)
         with subscriber_session(self._open_session, name) as session:
+            drop_staging_tables(session, name)
             origins.drop(session, name)
         if slot and not is_dropped:
             message = (
@@ -168,11 +199,38 @@ class SubscriptionService:
             return [Notice(message, sqlstate="01000", severity="WARNING")]
         return [Notice(f'dropped replication slot "{slot}" on publisher')] if slot else []
 
+    def _repositioned(
+        self, session: LocalSession, connection: Connection, subscription: Subscription
+    ) -> Subscription:
+        """If the publisher does not continue the origin, start again with a new slot and new copies."""
+        name, slot, origin = subscription.name, subscription.slot, origins.read(session, subscription.name)
+        with suppress(continuity.GapError):
+            continuity.check_slot(subscription, source.slot_state(connection, slot), origin.lsn)
+            if subscription.failed_oid != continuity.ALL_TABLES:
+                return subscription.at_generation(origin.generation)
+        _planned(session, connection, subscription, copy_data=True)
+        source.drop_slot(connection, slot)  # This fails while the original of a restored database uses it.
+        tables = (one.made_stale("changes were lost", origin.as_of_us) for one in subscription.tables)
+        records.put(
+            self._gateway, name, subscription := replace(subscription, tables=tuple(tables), system_id="")
+        )
+        interruption.go_on()
+        source.create_slot(connection, slot, has_failover=subscription.has_failover)
+        lsn = source.slot_state(connection, slot).confirmed_lsn or 0
+        origins.advance(session, name, origin, replace(origin, lsn=lsn, last_commit=None))
+        return subscription
+
     def _refresh(
-        self, session: LocalSession, connection: Connection, subscription: Subscription, *, copy_data: bool
+        self,
+        session: LocalSession,
+        connection: Connection,
+        subscription: Subscription,
+        *,
+        copy_data: bool,
+        resync: bool = False,
     ) -> Sequence[Notice]:
         """Make the subscription's tables those of its publications, and clear its error."""
-        planned = self._planned(subscription, connection, copy_data=copy_data)
+        planned = _planned(session, connection, subscription, copy_data=copy_data, resync=resync)
         added = [table for table in planned.tables if table.key not in subscription.keys]
         created: list[MirroredTable] = []
         try:
@@ -197,45 +255,48 @@ class SubscriptionService:
             return []
         return [Notice("the publications have no tables", severity="WARNING", sqlstate="01000")]
 
-    def _planned(
-        self, subscription: Subscription, connection: Connection, *, copy_data: bool
-    ) -> Subscription:
-        """What a refresh would make of a subscription. It changes nothing."""
-        with source.catalog_snapshot(connection):
-            published = source.published_tables(connection, subscription.publications)
-        schema.check_names(published.values())
-        planned = replace(subscription.with_error(), tables=())
-        for now in published.values():
-            planned = planned.with_table(self._planned_table(subscription, now, copy_data=copy_data))
-        if len(planned.tables) < len(published):
-            raise ProgrammingError(
-                "a renamed table and a new one would be mirrored under the same name",
-                sqlstate="42P07",
-                hint="Remove the renamed table from the publication and refresh, drop it here, then add it again.",
-            )
-        return planned
 
-    def _planned_table(
-        self, subscription: Subscription, now: SourceTable, *, copy_data: bool
-    ) -> MirroredTable:
-        catalog, generation = self._gateway.catalog, subscription.generation + 1
-        name = schema.local_name(now)
-        key = folded(name[0]), folded(name[1])
-        same = [one for one in subscription.tables if one.source.oid == now.oid]
-        for table in same or [one for one in subscription.tables if one.key == key]:
-            if same and now.oid != subscription.failed_oid and not schema.conflict(table.source, now):
-                return table
-            # Its old definition stays until the copy, which has to know what to change.
-            return replace(table, source=replace(table.source, oid=now.oid), generation=generation)
-        if (other := catalog.subscription_of(key)) is not None:
-            raise ProgrammingError(
-                f'table "{now.name}" is already mirrored by subscription "{other.name}"', sqlstate="42710"
+def _planned(
+    session: LocalSession,
+    connection: Connection,
+    subscription: Subscription,
+    *,
+    copy_data: bool,
+    resync: bool = False,
+) -> Subscription:
+    """Return what a refresh would make of a subscription."""
+    with publications.catalog_snapshot(connection):
+        published = publications.published_tables(connection, subscription)
+    schema.check_names(published.values())
+    as_of_us = origins.read(session, subscription.name).as_of_us if subscription.tables else 0
+    planned = replace(subscription, tables=(), lacks_password=False)
+    for key, now in matched(subscription, published).items():
+        table = subscription.table(key)
+        if resync:
+            known = replace(
+                table.source, options_version=now.options_version, omits_deletes=now.omits_deletes
             )
-        is_missing = catalog.listed_table(*name) is None
-        table = MirroredTable(*name, now, generation if copy_data else 0, now.last_number, is_missing)
-        if not is_missing:
-            schema.target_of(catalog, table)
-        return table
+            table = replace(
+                table.made_stale("a resync was requested", as_of_us),
+                source=known,
+                keeps_rows=False,
+                notices=(),
+            )
+        elif reason := schema.conflict(table.source, now) or subscription.error * (
+            now.oid == subscription.failed_oid
+        ):
+            table = table.made_stale(reason, as_of_us) if table.is_streamed else table
+        planned = planned.with_table(table)
+        del published[now.oid]
+    for now in published.values():
+        table = new_table(session, now)
+        planned = planned.with_table(table.made_stale(schema.NEW, 0) if copy_data else table)
+    return _without_errors(planned)
+
+
+def _without_errors(subscription: Subscription) -> Subscription:
+    tables = tuple(one.with_staleness(error="", hint="") for one in subscription.tables)
+    return replace(subscription.with_error(), tables=tables)
 
 
 def _slot_name(new: NewSubscription) -> str:
@@ -252,7 +313,8 @@ def _slot_name(new: NewSubscription) -> str:
 
 
 def _check_slot_is_free(connection: Connection, slot: str, *, is_wanted: bool) -> None:
-    is_there = source.slot_state(connection, slot).confirmed_lsn is not None
+    continuity.check_is_one_phase(slot, state := source.slot_state(connection, slot))
+    is_there = state.confirmed_lsn is not None
     if is_there and not is_wanted:
         raise ProgrammingError(
             f'replication slot "{slot}" already exists on the publisher',
@@ -282,32 +344,3 @@ def _check_is_empty(session: LocalSession, table: MirroredTable) -> None:
             sqlstate="55000",
             hint="Truncate or drop it. If it already equals the published table, specify WITH (copy_data = false).",
         )
-
-
-def _status(subscription: Subscription, progress: Progress | None) -> SubscriptionStatus:
-    known = progress or Progress()
-    error, hint = subscription.error or None, subscription.hint or None
-    if subscription.error or not subscription.is_enabled:
-        state: str | None = "stopped" if subscription.is_enabled else "disabled"
-    elif known.error is not None:
-        state, error, hint = "retrying", known.error.message, known.error.hint
-    elif progress is None:
-        state = None
-    else:
-        state = "starting" if not known.lsn else "copying" if known.is_copying else "streaming"
-    return SubscriptionStatus(
-        subscription.name,
-        state,
-        None if (lag_s := known.lag_s) is None else round(lag_s, 3),
-        known.retained_bytes,
-        len(subscription.tables),
-        known.copied_rows,
-        known.estimated_rows,
-        error,
-        hint,
-        lsn_text(known.lsn) if known.lsn else None,
-        datetime.fromtimestamp(known.as_of_us / 1e6, UTC) if known.as_of_us else None,
-        subscription.address,
-        ", ".join(subscription.publications),
-        subscription.slot or None,
-    )

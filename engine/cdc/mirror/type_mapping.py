@@ -1,18 +1,18 @@
 """PostgreSQL's types as DuckDB's, and the conversion of their text. Copies and changes both arrive as text.
 
-Promises: a value that its `local_type` cannot hold is an error, never rounded or dropped. A type without an exact
-counterpart is stored as its text. To a type that the user has chosen, values are cast as by an INSERT.
+A type without an exact counterpart is stored as its text. To a type that the user has chosen, values are cast as by an
+INSERT. A value that its column cannot hold arrives as the nearest one, or as NULL, and `losses` tells of it.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from ...catalog.subscriptions import SourceColumn
-from ...errors import DataError
 from ...parser.declared_types import DIGITS, NUMERIC
 
 _TYPES = {
@@ -39,17 +39,16 @@ _BEFORE_CHRIST = (
 )
 _RESPELLINGS = {
     "bytea": "unhex(substr({0}, 3))",
-    "interval": "replace({0}, '+', '')",
+    "interval": "CASE WHEN NOT suffix({0}, 'infinity') THEN replace({0}, '+', '') END",
     "date": _BEFORE_CHRIST,
     "timestamp": _BEFORE_CHRIST,
     "timestamptz": _BEFORE_CHRIST,
 }
 _ELEMENTS = (
-    r"""list_transform(regexp_extract_all({0}[2:-2], '"(?:[^"\\]|\\.)*"|[^,]+'), lambda e: CASE"""
+    r"""list_transform(regexp_extract_all({0}[instr({0}, '{{'):], '"(?:[^"\\]|\\.)*"|[^,{{}}]+'), lambda e: CASE"""
     r""" WHEN e = 'NULL' THEN NULL WHEN e[1] = '"' THEN regexp_replace(e[2:-2], '\\(.)', '\1', 'g') ELSE e END)"""
 )
-_SCALE = re.compile(r"DECIMAL\(\d+,(\d+)\)|U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
-_SHOWN_CHARACTERS = 60
+_SCALE = re.compile(r"DECIMAL\((\d+),(\d+)\)|U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
 
 
 def local_type(column: SourceColumn) -> str:
@@ -67,21 +66,30 @@ def converted(text: str, column: SourceColumn, target: str) -> str:
     return f"list_transform({_ELEMENTS.format(text)}, lambda v: {_scalar('v', column.base, target[:-2])})"
 
 
-def check_fits(texts: pa.Array | pa.ChunkedArray, column: SourceColumn, target: str) -> None:
-    """Raise DataError for a value that `converted` would change without an error."""
-    patterns = []
+def losses(texts: pa.Array | pa.ChunkedArray, column: SourceColumn, target: str) -> Iterator[str]:
+    """Describe each way in which `converted` changes some of these values."""
+    kinds = {}
     if column.is_array and target.endswith("[]"):
-        patterns.append(r"^(\{\{|\[)")  # Several dimensions, or a lower bound other than 1.
-    if column.base == "numeric" and (scale := _SCALE.match(target)) and target != _fixed(column):
-        patterns.append(rf"\.\d{{{scale[1] or 0}}}\d*[1-9]")
-    if patterns and len(unfit := texts.filter(pc.match_substring_regex(texts, "|".join(patterns)))):
-        value = unfit[0].as_py()[:_SHOWN_CHARACTERS]
-        raise DataError(
-            f"value '{value}' does not fit column \"{column.name}\" of type {target}", sqlstate="22003"
-        )
+        kinds[r"^(\{\{|\[)"] = "arrays with several dimensions or other bounds are flattened"
+    if column.base == "interval" and target.startswith("INTERVAL"):
+        kinds["infinity"] = "infinite intervals become NULL"
+    if column.base == "numeric" and (digits := _SCALE.match(target)):
+        scale, is_exact = int(digits[2] or 0), target == _fixed(column)
+        if not is_exact:
+            kinds[rf"\.\d{{{scale}}}\d*[1-9]"] = f"numbers are rounded to {scale} decimal places"
+        if digits[1]:
+            large = "" if is_exact else rf"|(^|[-,{{])[1-9]\d{{{int(digits[1]) - scale}}}"
+            kinds[f"NaN|Infinity{large}"] = f"NaN and numbers beyond {digits[0]} become NULL"
+    for pattern, what in kinds.items():
+        if pc.any(pc.match_substring_regex(texts, pattern)).as_py():
+            yield f'in column "{column.name}", {what}'
 
 
 def _scalar(text: str, base: str, target: str) -> str:
+    if base == "numeric" and target.startswith("DECIMAL"):
+        return f"TRY_CAST({text} AS {target})"
+    if target == "JSON":  # DuckDB rejects a lone surrogate, for example.
+        return f"coalesce(TRY_CAST({text} AS JSON), to_json({text}))"
     if base == "bpchar":  # Its padding means nothing to PostgreSQL's comparisons, but would to DuckDB's.
         text = f"rtrim({text}, ' ')"
     elif base in _RESPELLINGS and target != "VARCHAR":

@@ -12,12 +12,14 @@ from dataclasses import replace
 from typing import Any
 
 from ...catalog.model import Catalog, Definition, Table
+from ...catalog.subscriptions import ORIGINS
 from ...catalog.table_options import TableOptions
 from ...errors import DataError, ProgrammingError
 from ...executor.context import Context
 from ...executor.privileges import permission
 from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
+from ...gateway.table_format import check_upgraded
 from ...parser.alter import Action, Alteration
 from ...parser.classify import StatementKind
 from ...parser.clauses import parse_sort_key
@@ -45,6 +47,8 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
     _check_combination(gateway.catalog, table, options)
     if options.ttl:
         _check_ttl_column(table, options.ttl_column)
+        if gateway.catalog.subscription_of(table.key) is not None:
+            check_upgraded(gateway, "give a TTL to", "mirrored tables")
         is_same = options.ttl_column.lower() == before.ttl_column.lower()
         options = with_server_zone(gateway, replace(options, ttl_zones=before.ttl_zones if is_same else ()))
     for name in settings.keys() & ("ttl", "refresh_interval"):
@@ -160,7 +164,7 @@ def _check_combination(catalog: Catalog, table: Table, options: TableOptions) ->
         problem = "refresh_interval and populated apply only to materialized views"
     elif options.query and options.ttl:
         problem = "a materialized view cannot have a TTL"
-    elif options.settings and catalog.subscription_of(table.key) is not None:
+    elif (options.query or table.key == ORIGINS) and catalog.subscription_of(table.key) is not None:
         problem = "only its subscription may change a mirrored table"
     else:
         return

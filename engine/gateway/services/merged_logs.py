@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from ...catalog.model import Catalog
-from ...catalog.store import encode
+from ...catalog.store import encode, for_archive
 from ...errors import Error, InternalError, OperationalError
 from ...storage.archive.records import Kind, Record, Stretch
 from ...storage.archive.spool import FOLDER, Spool
@@ -192,7 +192,7 @@ class MergedLogs:
                     self._file(time_us).unlink()
                     sync_directory(self._folder)
                 raise
-            self._catalogs.append((time_us, time_us, Kind.CATALOG, "", ((0, data),)))
+            self._catalogs.append((time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)))
 
     def _write(self, time_us: int, data: bytes) -> None:
         try:
@@ -216,7 +216,9 @@ class MergedLogs:
         except OSError as error:
             raise file_error(error, f'cannot read "{self._folder}"') from None
         self._clock.pass_by(max(times, default=0))
-        self._catalogs = [(time_us, time_us, Kind.CATALOG, "", ((0, data),)) for time_us, data in kept]
+        self._catalogs = [
+            (time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)) for time_us, data in kept
+        ]
 
     def _file(self, time_us: int) -> Path:
         return self._folder / f"{time_us:020}"

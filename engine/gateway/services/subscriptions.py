@@ -29,6 +29,20 @@ class SubscriptionStatus:
     source: str
     publications: str
     slot_name: str | None
+    stale_tables: str | None = None
+    notices: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedTable:
+    """It is a row of VERIFY SUBSCRIPTION. result: `equal`, `different`, `stale` or `not comparable`."""
+
+    table_schema: str
+    table_name: str
+    result: str
+    rows: int | None
+    publisher_rows: int | None
+    lsn: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +56,8 @@ class NewSubscription:
     enabled: bool = True
     create_slot: bool = True
     slot_name: str = ""
+    stops_on_change: bool = False
+    failover: bool = False
 
 
 class SubscriptionControl(Protocol):
@@ -50,8 +66,14 @@ class SubscriptionControl(Protocol):
     def create(self, new: NewSubscription, user: str) -> Sequence[Notice]:
         """CREATE SUBSCRIPTION. It returns before the tables are copied."""
 
-    def refresh(self, name: str, user: str, *, copy_data: bool) -> Sequence[Notice]:
+    def refresh(self, name: str, user: str, *, copy_data: bool, resync: bool = False) -> Sequence[Notice]:
         """ALTER SUBSCRIPTION … REFRESH PUBLICATION."""
+
+    def verify(self, name: str) -> Sequence[VerifiedTable]:
+        """Compare each table with the publisher's."""
+
+    def set_stops_on_change(self, name: str, *, stops: bool) -> None:
+        """Set `on_schema_change`."""
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
         """ENABLE, which also resumes after an error, or DISABLE, after which nothing more is applied."""

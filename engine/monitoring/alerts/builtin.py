@@ -246,10 +246,18 @@ OF_ALL: tuple[AlertRule, ...] = (
     AlertRule(
         "subscription_failing",
         "(SELECT string_agg(name || ' (' || error || ')', ', ' ORDER BY name) FROM duckraft.subscriptions"
-        " WHERE state IN ('retrying', 'stopped')) IS NOT NULL",
+        " WHERE state <> 'disabled' AND error IS NOT NULL) IS NOT NULL",
         30 * _S,
         Level.ERROR,
         "subscriptions are failing: {value}",
+    ),
+    AlertRule(
+        "subscription_table_stale",
+        "(SELECT string_agg(stale_tables, ', ' ORDER BY name) FROM duckraft.subscriptions"
+        " WHERE state <> 'disabled') IS NOT NULL",
+        5 * _MIN,
+        Level.WARNING,
+        "mirrored table {value}",
     ),
     AlertRule(
         "subscription_retains_wal",

@@ -87,8 +87,7 @@ _SHOWN_TYPE = f"""
 
 _MAY = (
     f"CASE WHEN the_name IS NOT NULL THEN EXISTS (SELECT 1 FROM {S}.look_rights WHERE duckraft_relation = {_RELATION}"
-    " AND (duckraft_role = lower(CAST(the_user AS VARCHAR)) OR duckraft_role = '*'"
-    f" AND lower(CAST(the_user AS VARCHAR)) NOT IN (SELECT duckraft_name FROM {S}.look_roles)"
+    " AND (duckraft_role IN (lower(CAST(the_user AS VARCHAR)), '*')"
     " OR CAST(duckraft_role_oid AS VARCHAR) = CAST(the_user AS VARCHAR))"
     " AND list_contains(regexp_split_to_array(upper(the_privilege), '\\s*,\\s*'), duckraft_privilege)) END"
 )

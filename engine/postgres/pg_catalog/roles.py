@@ -79,7 +79,7 @@ def tables(access: Access) -> dict[str, Columns]:
             "role:VARCHAR oid:UINTEGER schema_name:VARCHAR name:VARCHAR privileges:VARCHAR[]", _rights(access)
         ),
         **_of_rows_and_columns(access),
-        "source_anybody": columns("role:VARCHAR", [] if access.has_users else [(ANYBODY,)]),
+        "source_anybody": columns("role:VARCHAR", [] if access.roles else [(ANYBODY,)]),
     }
 
 

@@ -6,22 +6,23 @@ import uuid
 
 import pytest
 
-from duckraft.engine.cdc.mirror import worker
+from duckraft.engine.cdc.mirror import streaming, worker
 from tests.proxy.postgresql import running_server
 
 from .publisher import SETTINGS, Mirror, Publisher
 
 
 @pytest.fixture(scope="module")
-def postgresql():
-    with running_server((*SETTINGS, "fsync=off")) as server:
+def postgresql(request):
+    with running_server((*SETTINGS, "fsync=off"), is_latest=getattr(request, "param", False)) as server:
         yield server
 
 
 @pytest.fixture
 def publisher(postgresql, monkeypatch):
-    monkeypatch.setattr(worker, "INTERVAL_S", 0.02)
-    monkeypatch.setattr(worker, "SAMPLE_S", 0.05)
+    monkeypatch.setattr(streaming, "INTERVAL_S", 0.02)
+    monkeypatch.setattr(streaming, "SAMPLE_S", 0.05)
+    monkeypatch.setattr(worker, "COPY_RETRY_S", 0.2)
     name, server = f"d{uuid.uuid4().hex}", Publisher(postgresql.address)
     server.run(f"CREATE DATABASE {name}")
     yield Publisher(f"{postgresql.address} dbname={name}")

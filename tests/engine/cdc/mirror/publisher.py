@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 import psycopg
+import pytest
 
 from duckraft.engine.admin.subscriptions import Subscriptions
 from duckraft.engine.retry import until
@@ -12,6 +13,7 @@ from duckraft.engine.types import quote_string
 
 SETTINGS = ("wal_level=logical", "max_replication_slots=20", "autovacuum=off")
 PATIENCE_S = 120
+BOTH_VERSIONS = pytest.mark.parametrize("postgresql", [False, True], ids=["installed", "18"], indirect=True)
 
 
 class Publisher:
@@ -64,6 +66,13 @@ class Mirror:
     def stopped(self):
         """Its status, once an error has stopped it."""
         assert until(lambda: self.status().state == "stopped", PATIENCE_S, 0.05), self.status()
+        return self.status()
+
+    def failing(self):
+        """Returns its status, once a table cannot be copied."""
+        assert until(lambda: self.status().error and self.status().state == "streaming", PATIENCE_S, 0.05), (
+            self.status()
+        )
         return self.status()
 
     def check(self, *queries):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.cdc.mirror import worker
 from duckraft.engine.errors import Error
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed, pytest.mark.sql("embedded", "distributed")]
@@ -13,6 +12,7 @@ TABLES = (
     "CREATE TABLE t (id int PRIMARY KEY, v varchar(5), n int); INSERT INTO t VALUES (1, 'a', 1), (2, 'b', 2);"
     "CREATE TABLE log (n int)"
 )
+STOP = "WITH (on_schema_change = 'stop')"
 BEFORE = "INSERT INTO t VALUES (3, 'c', 3); INSERT INTO log VALUES (1)"
 AFTER = "INSERT INTO t (id) VALUES (4); DELETE FROM t WHERE id = 2; INSERT INTO log VALUES (2)"
 
@@ -58,7 +58,7 @@ def test_a_change_is_followed_in_the_middle_of_a_transaction(mirror, change, is_
     ],
 )
 def test_another_change_stops_it_until_a_refresh(mirror, change, reason):
-    mirror.subscribe(TABLES)
+    mirror.subscribe(TABLES, options=STOP)
     mirror.wait()
     mirror.publisher.run(f"{BEFORE}; {change}; {AFTER}")
     status = mirror.stopped()
@@ -72,9 +72,9 @@ def test_another_change_stops_it_until_a_refresh(mirror, change, reason):
 
 
 @pytest.mark.sql("embedded")
-def test_changes_that_the_stream_does_not_show_are_noticed(mirror, monkeypatch):
-    monkeypatch.setattr(worker, "IDLE_S", 0.1)
+def test_changes_that_the_stream_does_not_show_are_noticed(mirror):
     mirror.subscribe(TABLES, "TABLE t (id, v), log")
+    mirror.rows("ALTER SUBSCRIPTION s SET (on_schema_change = 'stop')")
     mirror.wait()
     mirror.publisher.run("ALTER PUBLICATION p SET TABLE t, log; INSERT INTO t VALUES (3, 'c', 3)")
     mirror.check("t")
@@ -130,18 +130,19 @@ def test_a_refresh_whose_copy_fails_loses_nothing(mirror, column):
     mirror.wait()
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")
     mirror.publisher.run(
-        f"ALTER TABLE t ALTER {column} TYPE numeric; UPDATE t SET {column} = 'NaN' WHERE id = 1"
+        f"ALTER TABLE t ALTER {column} TYPE timestamp USING to_timestamp(id);"
+        f"UPDATE t SET {column} = '294270-01-01' WHERE v = 'a'"
     )
     mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
     mirror.rows("ALTER SUBSCRIPTION s ENABLE")
-    assert "NaN" in mirror.stopped().error
+    assert "294270" in mirror.failing().error
     assert mirror.rows("FROM t ORDER BY id") == [(1, "a", 1), (2, "b", 2)]
-    mirror.publisher.run(f"UPDATE t SET {column} = 1.5 WHERE v = 'a'")
+    mirror.publisher.run(f"UPDATE t SET {column} = '2026-01-01' WHERE v = 'a'")
     mirror.rows("ALTER SUBSCRIPTION s ENABLE")
-    mirror.check("SELECT id::float8, n::float8 FROM t")
+    mirror.check("t")
 
 
-def test_a_renamed_table_keeps_its_name_here(mirror):
+def test_a_renamed_table_is_still_found_by_its_old_name(mirror):
     mirror.subscribe(TABLES)
     mirror.wait()
     mirror.publisher.run("ALTER TABLE t RENAME TO u; DELETE FROM u WHERE id = 1")

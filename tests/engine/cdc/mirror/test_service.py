@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from duckraft.engine.catalog.store import FORMAT_WITH_SUBSCRIPTIONS, CatalogStore
+from duckraft.engine.catalog.subscriptions import Subscription
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
@@ -196,7 +197,7 @@ def test_an_unprivileged_role_with_a_password_and_what_is_shown(publisher, datab
     mirror = Mirror(publisher, database)
     mirror.rows("SET slow_query_threshold = 0")
     database.subscriptions.create("s", f"{publisher.address} user=reader password=hunter2", "p")
-    assert "permission denied for table t" in mirror.stopped().error
+    assert "permission denied for table t" in mirror.failing().error
     assert mirror.rows(f"SELECT {BUILT_IN['subscription_failing'].condition}") == [(True,)]
     publisher.run("GRANT SELECT ON t TO reader")
     database.subscriptions.enable("s")
@@ -249,3 +250,50 @@ def test_it_resumes_in_a_reopened_database_but_not_in_a_restored_one(publisher, 
     with Database.open(tmp_path / "copy") as database:
         database.subscriptions.enable("s")
         assert "older copy" in Mirror(publisher, database).stopped().error
+        database.subscriptions.refresh("s")
+        Mirror(publisher, database).check("t")
+
+
+@real
+def test_the_archive_has_no_password_and_one_statement_gives_it_back(publisher, tmp_path):
+    publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
+    with Database.open(tmp_path / "db") as database:
+        database.backups.configure(str(tmp_path / "archive"))
+        database.subscriptions.create("s", address := f"{publisher.address} password=hunter2", "p")
+        database.backups.back_up()
+        Mirror(publisher, database).wait()
+    restore(tmp_path / "archive", tmp_path / "copy")
+    assert "hunter2" not in (tmp_path / "copy" / "catalog.json").read_text()
+    publisher.run("INSERT INTO t VALUES (2, 2)")
+    with Database.open(tmp_path / "copy") as database:
+        database.subscriptions.set_connection("s", address)
+        Mirror(publisher, database).check("t")
+
+
+@pytest.mark.parametrize(
+    ("conninfo", "kept"),
+    [
+        ("host=h password = 'a \\' b' user=u sslpassword=c", "host=h  user=u "),
+        (
+            "postgresql://u:a@h:1/d?password=b&sslmode=require&sslpassword=c",
+            "postgresql://u@h:1/d?sslmode=require",
+        ),
+        ("postgresql://h:1/d", "postgresql://h:1/d"),
+    ],
+)
+def test_each_spelling_of_a_password_is_removed(conninfo, kept):
+    assert Subscription("s", conninfo, "", (), "").without_password().conninfo == kept
+
+
+@real
+@pytest.mark.sql("embedded", "distributed")
+def test_a_mirrored_table_can_have_a_ttl(mirror):
+    mirror.subscribe(
+        "CREATE TABLE t (id int PRIMARY KEY, day date); INSERT INTO t VALUES (1, '2000-01-01'), (2, '2000-01-01')"
+    )
+    mirror.wait()
+    mirror.rows("ALTER TABLE t SET (ttl = '1 second', ttl_column = 'day')")
+    assert until(lambda: not mirror.rows("FROM t"), PATIENCE_S, 0.05)
+    mirror.publisher.run("DELETE FROM t WHERE id = 1; UPDATE t SET day = '3000-01-01'")
+    mirror.check("t")
+    assert mirror.rows("SELECT generation FROM pg_replication.origins") == [(1,)]

@@ -1,4 +1,4 @@
-"""Values of PostgreSQL's types arrive without loss, by the copy and by the stream, or stop the subscription."""
+"""Values of PostgreSQL's types arrive without loss, by the copy and by the stream, or with a notice."""
 
 from __future__ import annotations
 
@@ -112,32 +112,33 @@ def test_rows_are_found_by_keys_of_any_type(mirror):
     mirror.check("SELECT n, v FROM t")
 
 
+UNFIT = [
+    ("numeric", "0.666666666666", "0.6666666667", "rounded"),
+    ("numeric", "1e30", None, "NULL"),
+    ("numeric(5,2)", "NaN", None, "NULL"),
+    ("text[]", '{{a,"}"},{NULL,d}}', "[a, '}', NULL, d]", "flattened"),
+    ("int[]", "[0:0]={1}", "[1]", "flattened"),
+]
+
+
 @pytest.mark.sql("embedded", "distributed")
-@pytest.mark.parametrize(
-    ("kind", "value"),
-    [("numeric", "0.333333333333"), ("numeric(5,2)", "NaN"), ("int[]", "{{1},{2}}"), ("int[]", "[0:0]={1}")],
-)
-def test_a_value_that_does_not_fit_stops_it_until_the_column_is_altered(mirror, kind, value):
-    mirror.subscribe(f"CREATE TABLE t (id int PRIMARY KEY, v {kind})")
+def test_a_value_that_does_not_fit_arrives_with_a_notice(mirror):
+    columns = ", ".join(f"c{at} {case[0]}" for at, case in enumerate(UNFIT))
+    insert = f"""INSERT INTO t VALUES ({", ".join(quote_string(case[1]) for case in UNFIT)}, '"\\ud800"')"""
+    mirror.subscribe(f"CREATE TABLE t ({columns}, odd json); {insert}")
     mirror.wait()
-    mirror.publisher.run(f"INSERT INTO t VALUES (1, NULL), (2, '{value}')")
-    mirror.publisher.run("INSERT INTO t VALUES (3, NULL)")
-    status = mirror.stopped()
-    assert status.error.startswith('table "t": ')
-    assert value in status.error
-    assert "VARCHAR holds any value" in status.hint
-    assert mirror.rows("FROM t") == []
-    mirror.rows("ALTER TABLE t ALTER COLUMN v TYPE VARCHAR")
-    mirror.rows("ALTER SUBSCRIPTION s ENABLE")
-    mirror.check("SELECT id, v::text FROM t")
+    mirror.publisher.run(insert)
+    notices = mirror.wait().notices.splitlines()
+    assert all(case[3] in notice for case, notice in zip(UNFIT, notices, strict=True))
+    expected = (*(case[2] for case in UNFIT), '"\\ud800"')
+    assert mirror.rows("SELECT COLUMNS('c.')::VARCHAR, odd ->> '$' FROM t") == [expected] * 2
 
 
 @pytest.mark.sql("embedded")
-def test_a_value_that_was_corrected_on_the_publisher_is_copied_again(mirror):
-    mirror.subscribe("CREATE TABLE t (id int PRIMARY KEY, v numeric); CREATE TABLE other (n int)")
-    mirror.wait()
-    mirror.publisher.run("INSERT INTO t VALUES (1, 'Infinity'); INSERT INTO other VALUES (1)")
-    mirror.stopped()
-    mirror.publisher.run("UPDATE t SET v = 5")
-    mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
-    mirror.check("SELECT id, v::int FROM t", "other")
+def test_a_key_is_never_rounded(mirror):
+    mirror.rows("CREATE TABLE t (id DECIMAL(9, 2)) SHARD BY EVENLY")
+    mirror.subscribe("CREATE TABLE t (id numeric PRIMARY KEY); INSERT INTO t VALUES (0.001), (0.002)")
+    assert "VARCHAR holds any value" in mirror.failing().hint
+    mirror.rows("ALTER TABLE t ALTER COLUMN id TYPE VARCHAR")
+    mirror.rows("ALTER SUBSCRIPTION s ENABLE")
+    mirror.check("SELECT id::text FROM t")

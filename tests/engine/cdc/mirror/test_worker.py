@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.cdc.mirror import batch, worker
+from duckraft.engine.cdc.mirror import batch, streaming
 from duckraft.engine.retry import until
 from tests.engine.executor.incremental_views.model import assert_current, create
 
@@ -185,7 +185,8 @@ def test_readers_see_only_whole_transactions_of_any_size(mirror, monkeypatch):
 
     def read(names):
         (row,) = mirror.rows("SELECT " + ", ".join(f"(SELECT sum(v) FROM {name})" for name in names))
-        sums.append(row)
+        if not any("stale" in one.message for one in mirror.session.take_notices()):
+            sums.append(row)
         turns.release()
         return len({one for one in sums if len(one) == len(names) and None not in one}) > 3
 
@@ -225,7 +226,7 @@ def test_it_resumes_after_the_publisher_restarts(mirror, postgresql, mode):
 
 @pytest.mark.sql("embedded")
 def test_an_idle_publication_retains_no_wal(mirror, monkeypatch):
-    monkeypatch.setattr(worker, "IDLE_S", 0.1)
+    monkeypatch.setattr(streaming, "IDLE_S", 0.1)
     mirror.subscribe("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE busy (n int)", "TABLE t")
     mirror.wait()
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")
@@ -263,6 +264,8 @@ def test_it_stops_rather_than_skip_what_the_slot_has_lost(mirror, sabotage, mess
     mirror.rows("ALTER SUBSCRIPTION s ENABLE")
     assert message in mirror.stopped().error
     assert mirror.rows("FROM t") == []
+    mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
+    mirror.check("t")
 
 
 @pytest.mark.sql("embedded")

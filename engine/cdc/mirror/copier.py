@@ -1,0 +1,239 @@
+"""This module copies the stale tables of a subscription, while the stream goes on for the others.
+
+All tables of a copy get their rows in one transaction, as of one LSN, so readers never see a part of a copy.
+
+Large tables are first staged, in ranges of heap blocks that commit one by one. After a fault the remaining blocks come
+from a later snapshot. Replaying all changes since the first snapshot, as upserts and deletes by key, then makes the
+staged rows consistent. A table without a key cannot do that, and starts again.
+"""
+
+from __future__ import annotations
+
+import time
+import zlib
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from functools import partial
+
+from ... import crashpoints
+from ...access.roles import RELATION
+from ...catalog.subscriptions import ORIGINS, MirroredTable, SourceTable, Staged, Subscription
+from ...errors import LockTimeoutError
+from ...gateway.shards.names import user_table
+from ...lazy import dataclass
+from . import copy_text, origins, pgoutput, publications, records, schema, source
+from .applier import Applier
+from .batch import Batch
+from .connection import Connection, SourceError
+from .failures import RestartError, TableError, about
+from .migrations import matched
+from .progress import Progress
+from .sessions import LocalSession
+
+STEP_BLOCKS = 32_768
+"""A copy of more than these 256 MB is staged, in steps of this size."""
+
+_CHUNK_BYTES = 32 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """It is one table of a copy. now: its definition in the snapshot. blocks: the size of each of its partitions."""
+
+    table: MirroredTable
+    now: SourceTable
+    blocks: Sequence[int]
+
+
+def drop_staging_tables(session: LocalSession, name: str, kept: Collection[MirroredTable] = ()) -> None:
+    """Drop those of a subscription, except the ones that these tables can resume with."""
+    needed = {_staging(name, one.stale.staged.source).name for one in kept if one.stale and one.stale.staged}
+    for table in session.context.gateway.catalog.listed_tables():
+        if table.key[0] == ORIGINS[0] and table.name.startswith(_prefix(name)) and table.name not in needed:
+            session.execute(f"DROP TABLE {user_table(table)}").close()
+
+
+def _prefix(name: str) -> str:
+    return f"copy_{zlib.crc32(name.encode()):x}_"
+
+
+def _staging(name: str, published: SourceTable) -> MirroredTable:
+    return MirroredTable(ORIGINS[0], f"{_prefix(name)}{published.oid}", published, 1, published.last_number)
+
+
+class Copier:
+    """It makes one attempt, and raises errors.Error. check: raises when it has to stop."""
+
+    def __init__(
+        self, session: LocalSession, subscription: Subscription, progress: Progress, check: Callable[[], None]
+    ) -> None:
+        self._session, self._gateway, self._check = session, session.context.gateway, check
+        self._subscription, self._name, self._progress = subscription, subscription.name, progress
+        self._connect = partial(Connection, subscription.conninfo, check)
+
+    def run(self, tables: Sequence[MirroredTable]) -> None:
+        """Copy tables, and record the LSN from which they need the stream."""
+        with closing(self._connect(is_replication=True)) as snapshot:
+            lsn = source.begin_snapshot(snapshot)
+            parts = self._prepare(snapshot, tables)
+            self._progress.estimated_rows = source.estimated_rows(snapshot, [one.now for one in parts])
+            self._progress.copied_rows, self._progress.copy_error = 0, None
+            if sum(sum(one.blocks) for one in parts) <= STEP_BLOCKS:
+                self._install(parts, lsn, lambda part, applier: self._load(snapshot, part.now, applier, None))
+            else:
+                starts = {one.now.oid: self._stage(snapshot, one, lsn) for one in parts}
+                snapshot.close()
+                self._install(parts, self._catch_up(parts, starts, lsn), self._from_staging)
+        self._progress.estimated_rows = self._progress.copied_rows
+        drop_staging_tables(self._session, self._name, records.find(self._gateway, self._name).tables)
+
+    def _prepare(self, snapshot: Connection, tables: Sequence[MirroredTable]) -> list[_Part]:
+        sources = matched(self._subscription, publications.published_tables(snapshot, self._subscription))
+        if any(table.key not in sources for table in tables):
+            raise RestartError("a table has left the publication")
+        parts = []
+        for table in tables:
+            with self._about(table):
+                schema.check_names([now := sources[table.key]])
+                try:
+                    parts.append(_Part(table, now, source.lock(snapshot, now)))
+                except SourceError as error:
+                    raise (
+                        RestartError("a table was renamed") if error.sqlstate == "42P01" else error
+                    ) from None
+        with closing(self._connect()) as control, publications.catalog_snapshot(control):
+            latest = publications.published_tables(control, self._subscription)
+        if any(latest.get(one.now.oid) != one.now for one in parts):
+            raise RestartError("a published table was rewritten after the snapshot")
+        for part in parts:
+            if part.now.columns != part.table.source.columns:
+                self._update(part, partial(MirroredTable.with_former, published=part.now))
+            if self._gateway.catalog.listed_table(*part.table.key) is None:
+                with self._about(part.table):
+                    schema.create_table(self._session, replace(part.table, source=part.now))
+        return parts
+
+    def _load(self, snapshot: Connection, table: SourceTable, applier: Applier, blocks: range | None) -> int:
+        count = 0
+        for chunk in copy_text.chunks(source.copy_rows(snapshot, table, blocks), _CHUNK_BYTES):
+            applier.insert(texts := copy_text.columns(chunk, len(table.columns)))
+            count += len(texts[0])
+            self._progress.copied_rows = (self._progress.copied_rows or 0) + len(texts[0])
+        return count
+
+    def _stage(self, snapshot: Connection, part: _Part, lsn: int) -> int:
+        """Copy the blocks that the staging table lacks. Return the LSN of the first snapshot that it has rows of."""
+        staging, staged = (
+            _staging(self._name, part.now),
+            part.table.stale.staged if part.table.stale else None,
+        )
+        with self._about(part.table):
+            types = schema.wanted_types(self._session, part.table, part.now)
+            table = self._gateway.catalog.listed_table(*staging.key)
+            is_usable = table and table.primary_key and {one.name: one.type for one in table.columns} == types
+            if staged is None or staged.source != part.now or not is_usable:
+                self._update(part, lambda one: one.with_staleness(staged=None))
+                schema.create_table(self._session, staging, types, replaces=True)
+                self._gateway.access.change(lambda access: access.without_objects([(RELATION, *staging.key)]))
+                staged = Staged(part.now, lsn, 0)
+            applier = Applier(self._session, self._name, staging, overwrites=staged.first_lsn < lsn)
+            for blocks in source.block_ranges(snapshot, part.blocks, staged.next_block, STEP_BLOCKS):
+                self._begin()
+                self._load(snapshot, part.now, applier, blocks)
+                self._commit()
+                self._update(
+                    part,
+                    partial(MirroredTable.with_staleness, staged=replace(staged, next_block=blocks.stop)),
+                )
+                crashpoints.reach("subscription-staged")
+        return staged.first_lsn
+
+    def _catch_up(self, parts: Sequence[_Part], starts: dict[int, int], snapshot_lsn: int) -> int:
+        """Apply the changes so far to the staging tables, so that the other tables need not wait for that."""
+        tables = [(_staging(self._name, one.now), starts[one.now.oid]) for one in parts]
+        resumed = {oid for oid, lsn in starts.items() if lsn < snapshot_lsn}
+        batch = Batch(self._session, self._name, tables, min(starts.values()), self._begin, resumed)
+        with closing(self._connect(is_replication=True)) as connection:
+            end_lsn = max(snapshot_lsn, source.slot_state(connection, self._subscription.slot).wal_lsn)
+            slot = source.copy_slot(connection, self._subscription.slot)
+            try:
+                for messages in source.stream(connection, slot, self._subscription.publications, batch.lsn):
+                    connection.put(pgoutput.status_update(batch.lsn, 0, time.time_ns() // 1000))
+                    if not all(batch.add(pgoutput.decode(bytes(one)), len(one), end_lsn) for one in messages):
+                        break
+                batch.flush()
+            except TableError as error:
+                failed = next(one for one in parts if _staging(self._name, one.now).key == error.key)
+                self._update(failed, lambda one: one.with_staleness(staged=None))
+                raise RestartError("a table has changed during its copy") from None
+        self._commit()
+        return end_lsn
+
+    def _from_staging(self, part: _Part, applier: Applier) -> int:
+        return applier.insert_from(schema.sql_name(_staging(self._name, part.now)))
+
+    def _install(self, parts: Sequence[_Part], lsn: int, fill: Callable[[_Part, Applier], int]) -> None:
+        """Give the tables their new definitions and rows. After a crash this is simply repeated."""
+        self._session.execute("SET lock_timeout = '10s'").close()
+        self._begin()
+        keeping, own_rows = set(), {}
+        for part in parts:  # All DDL comes first: after a write it would have to copy the table.
+            with self._about(part.table):
+                if part.table.with_source(part.now).keeps_rows and self._count(part):
+                    keeping.add(part.table.key)
+                schema.adopt(self._session, part.table, part.now, keeps_rows=part.table.key in keeping)
+        for part in parts:
+            with self._about(part.table):
+                keeps_rows = part.table.key in keeping
+                applier = Applier(
+                    self._session, self._name, replace(part.table, source=part.now), overwrites=keeps_rows
+                )
+                if not keeps_rows:
+                    applier.truncate()
+                copied = fill(part, applier)
+                own_rows[part.table.key] = self._count(part) - copied if keeps_rows else 0
+        generation = self._commit() + 1
+        crashpoints.reach("subscription-copied")
+
+        def joining(subscription: Subscription) -> Subscription:
+            for part in parts:
+                table = subscription.table(part.table.key).copied(
+                    part.now, lsn, generation, own_rows[part.table.key]
+                )
+                subscription = subscription.with_table(table)
+            return subscription
+
+        records.update(self._gateway, self._name, joining)
+
+    def _count(self, part: _Part) -> int:
+        return int(
+            self._session.execute(f"SELECT count(*) FROM {schema.sql_name(part.table)}").fetchall()[0][0]
+        )
+
+    def _begin(self) -> None:
+        if self._session.context.connections.transactions.explicit is None:
+            self._session.execute("BEGIN").close()
+
+    def _commit(self) -> int:
+        """Return the origin's generation. Reading it tells a deposed primary so, before it overwrites a newer copy."""
+        generation = origins.generation(self._session, self._name)
+        self._check()
+        origins.commit(self._session)
+        return generation
+
+    def _update(self, part: _Part, change: Callable[[MirroredTable], MirroredTable]) -> None:
+        records.update(
+            self._gateway, self._name, lambda one: one.with_table(change(one.table(part.table.key)))
+        )
+
+    @contextmanager
+    def _about(self, table: MirroredTable) -> Iterator[None]:
+        """A table that is locked, on either side, must not hold up the copies of the others."""
+        try:
+            with about(self._name, table):
+                yield
+        except (SourceError, LockTimeoutError) as error:
+            if error.sqlstate != "55P03":
+                raise
+            raise TableError(table, error.message, error.sqlstate, "") from None

@@ -1,0 +1,229 @@
+"""This module compares the publisher's catalog with a subscription's tables, and follows the differences.
+
+The stream carries no DDL, and the catalog may be ahead of it. That is harmless: a column that is added early has the
+value that old rows will have, and any other change makes its table stale until a copy of a later snapshot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from ...access.roles import RELATION
+from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription
+from ...errors import Error, LockTimeoutError, ProgrammingError
+from ...parser.mentions import identifiers
+from ...types import quote_identifier
+from . import publications, records, schema
+from .connection import Connection
+from .failures import TableError, about, is_lasting, unfollowable
+from .progress import Progress
+from .sessions import LocalSession
+
+_Step = Callable[[], None]
+_GONE = "it was dropped, or removed from the publication"
+_FORMER_NAME = "the former name of a mirrored table"
+
+
+def matched(
+    subscription: Subscription, published: dict[int, SourceTable]
+) -> dict[tuple[str, str], SourceTable]:
+    """Return the source of each local table: the one of its name, which may have been swapped in, or else of its
+    OID."""
+    by_name = {schema.local_key(one): one for one in published.values()}
+    found = {key: by_name[key] for key in subscription.keys & by_name.keys()}
+    taken = {one.oid for one in found.values()}
+    for table in sorted(subscription.tables, key=lambda one: one.is_gone):
+        if table.key not in found and table.source.oid in published.keys() - taken:
+            found[table.key] = published[table.source.oid]
+            taken.add(table.source.oid)
+    return found
+
+
+def new_table(session: LocalSession, published: SourceTable) -> MirroredTable:
+    """Return the record of a table that is not mirrored yet. Raises errors.Error if it cannot be."""
+    catalog, name = session.context.gateway.catalog, schema.local_name(published)
+    schema.check_names([published])
+    if (other := catalog.subscription_of(schema.local_key(published))) is not None:
+        raise ProgrammingError(
+            f'table "{published.name}" is already mirrored by subscription "{other.name}"', sqlstate="42710"
+        )
+    is_missing = catalog.listed_table(*name) is None
+    table = MirroredTable(
+        *name, published, 0, published.last_number, is_missing, keeps_rows=published.omits_deletes
+    )
+    if not is_missing:
+        schema.target_of(catalog, table)
+    return table
+
+
+class Migrations:
+    """It serves one attempt of a worker. Its methods raise errors.Error.
+
+    copying: returns the keys of the tables that the copier has, whose records only that may change.
+    """
+
+    def __init__(
+        self,
+        session: LocalSession,
+        connection: Connection,
+        name: str,
+        progress: Progress,
+        copying: Callable[[], Collection[tuple[str, str]]],
+    ) -> None:
+        self._session, self._gateway = session, session.context.gateway
+        self._connection, self._name, self._progress, self._copying = connection, name, progress, copying
+
+    def are_due(self) -> bool:
+        """Return whether there is anything to follow."""
+        with publications.catalog_snapshot(self._connection):
+            return bool(list(self._steps()))
+
+    def follow(self) -> None:
+        """Follow all changes. The session must have no transaction, in which DDL would copy the tables."""
+        self._session.execute("SET lock_timeout = '2s'").close()
+        with publications.catalog_snapshot(self._connection):
+            while steps := list(self._steps()):
+                for step in steps:
+                    step()
+        self._session.execute("RESET lock_timeout").close()
+
+    def _steps(self) -> Iterator[_Step]:
+        copying = self._copying()
+        subscription = records.find(self._gateway, self._name)
+        published = publications.published_tables(self._connection, subscription)
+        sources, unmirrored = matched(subscription, published), []
+        for table in subscription.tables:
+            if table.key not in copying and (step := self._step(subscription, table, sources.get(table.key))):
+                yield step
+        taken, keys = {one.oid for one in sources.values()}, set[tuple[str, str]]()
+        for now in (one for one in published.values() if one.oid not in taken):
+            try:
+                table = new_table(self._session, now)
+            except Error as error:
+                unmirrored.append(error.message)
+                continue
+            if subscription.stops_on_change or table.key in keys or not self._is_free(table.key):
+                unmirrored.append(f'published table "{now.name}" is not mirrored until REFRESH PUBLICATION')
+            else:
+                keys.add(table.key)
+                yield partial(self._add, table)
+        self._progress.unmirrored = unmirrored
+
+    def _step(
+        self, subscription: Subscription, table: MirroredTable, now: SourceTable | None
+    ) -> _Step | None:
+        reason = _GONE if now is None else schema.conflict(table.source, now)
+        if reason and subscription.stops_on_change and (table.is_streamed or now is None):
+            raise unfollowable(self._name, table, reason)
+        if now is None:
+            return None if table.is_gone else partial(self._remove, table)
+        if table.is_gone:
+            return partial(self._mark, table, "it was published again")
+        if not table.is_streamed:
+            return None
+        if reason := reason or self._unpublished_change(table.source, now):
+            return partial(self._mark, table, reason)
+        if now.columns != table.source.columns:
+            return partial(self._add_columns, table, now)
+        if now.name != table.source.name and not subscription.stops_on_change:
+            return partial(self._rename, table, now)
+        if now != table.source:
+            records.put_table(self._gateway, self._name, table.with_source(now))
+        return None
+
+    def _unpublished_change(self, before: SourceTable, now: SourceTable) -> str:
+        """Return why rows may have changed without a message in the stream, if they may."""
+        if before.membership != now.membership:
+            return "it was published anew"
+        if not before.columns_version:  # An earlier release has recorded it.
+            return ""
+        if before.options_version != now.options_version:
+            return "the options of its publication were changed"
+        if before.storage != now.storage and before.columns_version != now.columns_version:
+            return "ALTER TABLE has rewritten its rows"
+        if not {*before.partitions} <= {*now.partitions}:
+            return "a partition was detached, dropped, truncated or rewritten"
+        added = sorted({*now.leaves} - {*before.leaves})
+        is_attached = added and not publications.began_empty(self._connection, now, added)
+        return "a partition was attached" if is_attached else ""
+
+    def _mark(self, table: MirroredTable, reason: str, *, is_gone: bool = False) -> None:
+        records.put_table(
+            self._gateway, self._name, table.made_stale(reason, self._progress.as_of_us, is_gone=is_gone)
+        )
+
+    def _add_columns(self, table: MirroredTable, now: SourceTable) -> None:
+        with suppress(TableError, LockTimeoutError), about(self._name, table):
+            schema.check_names([now])
+            if schema.add_columns(self._session, self._connection, table, now):
+                followed = table.with_source(replace(now, name=table.source.name))
+                records.put_table(self._gateway, self._name, followed)
+                return
+        self._mark(table.made_stale("", self._progress.as_of_us).with_former(now), "its columns have changed")
+
+    def _add(self, table: MirroredTable) -> None:
+        """The copier creates the table. Should a user take the name before that, no row is erased."""
+        self._free(table.key)
+        self._mark(replace(table.made_stale("", 0), keeps_rows=True), schema.NEW)
+
+    def _remove(self, table: MirroredTable) -> None:
+        """Drop a dropped table here too, unless that would lose something that was made here."""
+        self._mark(table, _GONE, is_gone=True)
+        if (
+            table.is_created
+            and not self._has_own_parts(table)
+            and not publications.exists(self._connection, table.source)
+        ):
+            with suppress(LockTimeoutError, ProgrammingError):
+                self._session.execute(f"DROP TABLE IF EXISTS {schema.sql_name(table)}").close()
+                records.update(self._gateway, self._name, lambda one: one.without_table(table.key))
+
+    def _has_own_parts(self, mirrored: MirroredTable) -> bool:
+        catalog, relation = self._gateway.catalog, (RELATION, *mirrored.key)
+        if (table := catalog.listed_table(*mirrored.key)) is None:
+            return False
+        access, texts = catalog.access, [one.sql for one in catalog.definitions]
+        is_used = mirrored.key[1] in identifiers(
+            "\n".join([*texts, *(one.query for one in catalog.options.values())])
+        )
+        has_rules = (
+            relation in access.grants or relation in access.row_security or access.columns_of(relation)
+        )
+        return bool(
+            mirrored.keeps_rows
+            or is_used
+            or has_rules
+            or table.sort_key
+            or schema.indexes(self._session, mirrored)
+        )
+
+    def _rename(self, table: MirroredTable, now: SourceTable) -> None:
+        """Rename a table, and leave a view under its old name. If that is not possible, it keeps its name."""
+        renamed, old = replace(table, name=now.name), schema.sql_name(table)
+        try:
+            if self._is_free(renamed.key):
+                self._free(renamed.key)
+                self._session.execute(f"ALTER TABLE {old} RENAME TO {quote_identifier(now.name)}").close()
+                table = renamed  # The catalog has renamed its record with it.
+                query = f'SELECT * FROM {schema.sql_name(renamed)} AS "{_FORMER_NAME}"'
+                self._session.execute(f"CREATE VIEW {old} WITH (security_invoker) AS {query}").close()
+                self._session.execute(f"GRANT SELECT ON {old} TO PUBLIC").close()
+        except Error as error:
+            if not is_lasting(error) and not isinstance(error, LockTimeoutError):
+                raise
+        records.put_table(self._gateway, self._name, table.with_source(now))
+
+    def _is_free(self, key: tuple[str, str]) -> bool:
+        return (RELATION, *key) not in self._gateway.catalog.objects() or self._is_former_name(key)
+
+    def _is_former_name(self, key: tuple[str, str]) -> bool:
+        return any(
+            one.key == ("VIEW", *key) and _FORMER_NAME in one.sql for one in self._gateway.catalog.definitions
+        )
+
+    def _free(self, key: tuple[str, str]) -> None:
+        if self._is_former_name(key):
+            self._session.execute(f"DROP VIEW {'.'.join(map(quote_identifier, key))}").close()

@@ -1,0 +1,179 @@
+"""This module applies a subscription's stream in batches, and confirms its slot."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+
+from ... import crashpoints
+from ...catalog.subscriptions import Subscription
+from ...errors import invariant
+from . import origins, pgoutput, records, source
+from .batch import Batch
+from .connection import Connection
+from .continuity import check_slot
+from .failures import RestartError, TableError
+from .migrations import Migrations
+from .origins import Origin
+from .progress import Progress
+from .sessions import LocalSession
+
+INTERVAL_S = 0.4
+"""Batches begin at most this often: one costs much the same whatever its size."""
+SAMPLE_S = 1.0
+IDLE_S = 10.0
+"""A position without changes is stored this often."""
+
+_BACKLOG_SHARE, _BACKLOG_MAX_S = 0.25, 10.0
+"""While messages keep arriving, a batch takes them for this share of the lag, so that it works off a backlog."""
+
+
+def sample(control: Connection, subscription: Subscription, progress: Progress) -> source.SlotState:
+    """Return the state of the slot, and note it in the progress. Raises errors.Error."""
+    asked_at_s = time.monotonic()
+    progress.observe(state := source.slot_state(control, subscription.slot), asked_at_s)
+    return state
+
+
+class Stream:
+    """It is valid until its first error. control: for the publisher's catalog and slot."""
+
+    def __init__(
+        self,
+        session: LocalSession,
+        control: Connection,
+        subscription: Subscription,
+        origin: Origin,
+        progress: Progress,
+        migrations: Migrations,
+    ) -> None:
+        self._session, self._control, self._migrations = session, control, migrations
+        self._subscription, self._name, self._progress = subscription, subscription.name, progress
+        self._origin, self._next = origin, origin
+        tables = [
+            (one, one.stale.start_lsn if one.stale else origin.lsn)
+            for one in subscription.tables
+            if one.is_streamed
+        ]
+        starts = [lsn for _, lsn in tables] or [origin.lsn]
+        self._first_lsn = max(origin.lsn, *starts)
+        """From here on, all tables are at the same position."""
+        self._generation = max([origin.generation, *(one.generation for one, _ in tables)])
+        self._batch = Batch(session, self._name, tables, min(starts), self._begin)
+        self._batch.last_commit = origin.last_commit if min(starts) <= origin.lsn else None
+        self._is_begun = False
+        self._sampled_at_s = self._compared_at_s = float("-inf")
+
+    def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
+        """Apply changes until a copy is ready to join. tend_copies: starts one if due, and says whether one runs."""
+        batch, began_at_s, ended_at_s = self._batch, float("-inf"), time.monotonic()
+        for is_drained, wants_reply in self._boundaries(connection, tend_copies):
+            now_s = time.monotonic()
+            if batch.lsn < self._first_lsn:
+                continue
+            if (
+                has_changes := self._is_begun
+                or batch.has_changes
+                or self._generation > self._origin.generation
+            ):
+                is_due = (
+                    is_drained or now_s - ended_at_s >= self._backlog_s()
+                ) and now_s - began_at_s >= INTERVAL_S
+            else:
+                if self._compared_at_s < self._sampled_at_s:
+                    self._compare()
+                self._progress.reach(batch.lsn)
+                self._progress.error = None
+                # A source that shuts down asks for a reply until all that it has sent is confirmed.
+                is_due = batch.lsn > self._origin.lsn and now_s - began_at_s >= (
+                    INTERVAL_S if wants_reply else IDLE_S
+                )
+            if is_due:
+                self._commit(batch.lsn)
+                self._confirm(connection, is_copying=tend_copies())
+                began_at_s, ended_at_s = now_s, time.monotonic()
+            if (is_due or not has_changes) and any(one.is_joining for one in self._current().tables):
+                return
+
+    def advance(self, connection: Connection, lsn: int) -> None:
+        """Apply and commit exactly the transactions before an LSN."""
+        for _ in self._boundaries(connection, lambda: False, lsn):
+            pass
+        self._commit(lsn)
+
+    def _current(self) -> Subscription:
+        return records.find(self._session.context.gateway, self._name)
+
+    def _backlog_s(self) -> float:
+        return min(INTERVAL_S + _BACKLOG_SHARE * (self._progress.lag_s or 0), _BACKLOG_MAX_S)
+
+    def _boundaries(
+        self, connection: Connection, tend_copies: Callable[[], bool], end_lsn: int | None = None
+    ) -> Iterator[tuple[bool, bool]]:
+        """Add the stream to the batch, and pause between transactions.
+
+        Each pause tells whether no more messages have arrived, and whether the source has asked for a reply.
+        """
+        batch, subscription = self._batch, self._subscription
+        for messages in source.stream(connection, subscription.slot, subscription.publications, batch.lsn):
+            # The source skips what is confirmed without a word, so the slot is checked again once it is ours.
+            if time.monotonic() - self._sampled_at_s >= SAMPLE_S:
+                self._sampled_at_s = time.monotonic()
+                state = sample(self._control, subscription, self._progress)
+                check_slot(subscription, state, min(self._origin.lsn, batch.lsn))
+                self._confirm(connection, is_copying=tend_copies())
+            for data in messages:
+                try:
+                    if not batch.add(message := pgoutput.decode(bytes(data)), len(data), end_lsn):
+                        return
+                except TableError:
+                    self._compare()  # A migration may explain it.
+                    raise
+                if batch.is_whole:
+                    yield False, isinstance(message, pgoutput.Keepalive) and message.wants_reply
+            if not messages and batch.is_whole:
+                yield True, False
+
+    def _compare(self) -> None:
+        self._compared_at_s = time.monotonic()
+        if self._migrations.are_due():
+            raise RestartError("a published table has changed")
+
+    def _begin(self) -> None:
+        if not self._is_begun:
+            self._session.execute("BEGIN").close()
+        if not self._is_begun or self._next is not self._origin:
+            origins.advance(self._session, self._name, self._origin, self._next)
+        self._is_begun = True
+
+    def _commit(self, lsn: int) -> None:
+        batch, progress = self._batch, self._progress
+        invariant(
+            batch.is_whole and lsn >= self._first_lsn, "a batch must end between transactions, for all tables"
+        )
+        self._compare()
+        time_us = max(batch.last_commit.time_us if batch.last_commit else 0, progress.time_at(lsn))
+        self._next = Origin(lsn, self._generation, time_us, batch.last_commit)
+        batch.flush()
+        crashpoints.reach("subscription-applied")
+        origins.commit(self._session)
+        crashpoints.reach("subscription-committed")
+        has_joined, self._origin, self._is_begun = (
+            self._generation > self._origin.generation,
+            self._next,
+            False,
+        )
+        if has_joined:
+            records.update(
+                self._session.context.gateway, self._name, lambda one: one.at_generation(self._generation)
+            )
+        progress.reach(lsn, time_us)
+        progress.lsn, progress.error = lsn, None
+
+    def _confirm(self, connection: Connection, *, is_copying: bool) -> None:
+        """A copy needs the changes since its snapshot. A position of zero leaves the slot where it is."""
+        is_held = is_copying or any(
+            one.stale and (one.stale.staged or one.is_joining) for one in self._current().tables
+        )
+        durable_lsn = 0 if is_held else self._origin.lsn
+        connection.put(pgoutput.status_update(self._batch.lsn, durable_lsn, time.time_ns() // 1000))
