@@ -124,7 +124,7 @@ def _alter(call: Call) -> Result:
             options = _options(call, ("copy_data", "resync"))
             copy_data, resync = _truth(options, "copy_data"), _truth(options, "resync", "false")
             call.tell(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
-        case _ if "mode" in call.arguments.strings:
+        case "SET" if "ON_SCHEMA_CHANGE" in call.arguments.words:
             control.set_stops_on_change(
                 name, stops=_stops({"on_schema_change": call.arguments.strings["mode"]})
             )
@@ -158,7 +158,7 @@ COMMANDS = (
     ),
     Command(
         "ALTER SUBSCRIPTION name {ENABLE | DISABLE | REFRESH PUBLICATION [WITH (option [, …])]"
-        " | CONNECTION 'conninfo' | SET ({SLOT_NAME = NONE | ON_SCHEMA_CHANGE = 'mode'})}",
+        " | CONNECTION 'conninfo' | SET ({SLOT_NAME = NONE | ON_SCHEMA_CHANGE = mode})}",
         "Resume or pause a subscription, adopt the publisher's current tables, change the connection, or give up the "
         "slot without dropping it. For superusers.",
         "ALTER SUBSCRIPTION shop REFRESH PUBLICATION",
