@@ -24,6 +24,7 @@ from dataclasses import replace
 
 from .. import interruption
 from ..errors import Error
+from .dependents import with_dependents
 from .model import Catalog
 from .standby import takes_no_changes
 from .store import CatalogStore, MemoryCatalogStore
@@ -125,5 +126,5 @@ class Catalogs:
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""
-        following = catalog.following(self.in_force, MAKER.get())
+        following = with_dependents(catalog, self.in_force, MAKER.get())
         return following if self._watch is None else self._watch(following)

@@ -13,7 +13,7 @@ from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
+from ..access.roles import RELATION, Access, Object
 from ..errors import InternalError
 from ..lazy import dataclass
 from ..parser.sort_keys import SortKey
@@ -545,45 +545,6 @@ class Catalog:
     def with_alerts(self, alerts: AlertRules) -> Catalog:
         """This catalog with other rules of alerts. No plan depends on them."""
         return replace(self, alerts=alerts)
-
-    def following(self, before: Catalog, maker: str = "") -> Catalog:
-        """This catalog, which takes the place of `before`, with the owners, grants and options of what it has.
-
-        What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
-        what is new, and whose default privileges it gets; empty where no statement has made it.
-        """
-        access = self.access
-        if not (
-            access.owners
-            or access.grants
-            or access.row_security
-            or maker
-            or self.options
-            or self.subscriptions
-        ):
-            return self
-        columns = (one for one in access.grants if one[0].startswith(COLUMN))
-        for key in {one[1:] for one in (*columns, *access.row_security)}:
-            if (was := before.listed_table(*key)) and (now := self.listed_table(*key)):
-                names = ([column.name.lower() for column in table.columns] for table in (was, now))
-                access = access.with_columns((RELATION, *key), *names)
-        old, new = before.objects(), self.objects()
-        gone, come = old - new, new - old
-        options = {key: one for key, one in self.options.items() if (RELATION, *key) not in gone}
-        if len(gone) == len(come) == 1 and next(iter(gone))[0] == next(iter(come))[0]:
-            options |= {next(iter(come))[1:]: self.options[key] for key in self.options.keys() - options}
-            mirrors = tuple(one.with_renamed(min(gone)[1:], min(come)[2]) for one in self.subscriptions)
-            return replace(
-                self, access=access.with_renamed(*gone, *come), options=options, subscriptions=mirrors
-            )
-        access = access.without_objects(gone) if gone else access
-        if maker and access.find(maker) is not None:
-            access = access.with_owners(come, maker)
-        for target in come if maker else ():
-            kind = NEW_TABLES if self.sequence(*target[1:]) is None else NEW_SEQUENCES
-            access = access.with_defaults(target, kind, maker) if target[0] == RELATION else access
-        is_same = access == self.access and options == self.options
-        return self if is_same else replace(self, access=access, options=options)
 
     def with_shards(self, shards: tuple[Shard, ...]) -> Catalog:
         """This catalog with more shards, one version up."""

@@ -1,0 +1,48 @@
+"""Owners, grants, policies, options and subscriptions follow their objects when DDL creates, renames or drops those."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION
+from .model import Catalog
+
+
+def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catalog:
+    """This catalog, which takes the place of `before`, with the owners, grants and options of what it has.
+
+    What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
+    what is new, and whose default privileges it gets; empty where no statement has made it.
+    """
+    access = catalog.access
+    if not (
+        access.owners
+        or access.grants
+        or access.row_security
+        or maker
+        or catalog.options
+        or catalog.subscriptions
+    ):
+        return catalog
+    columns = (one for one in access.grants if one[0].startswith(COLUMN))
+    for key in {one[1:] for one in (*columns, *access.row_security)}:
+        if (was := before.listed_table(*key)) and (now := catalog.listed_table(*key)):
+            names = ([column.name.lower() for column in table.columns] for table in (was, now))
+            access = access.with_columns((RELATION, *key), *names)
+    old, new = before.objects(), catalog.objects()
+    gone, come = old - new, new - old
+    options = {key: one for key, one in catalog.options.items() if (RELATION, *key) not in gone}
+    if len(gone) == len(come) == 1 and next(iter(gone))[0] == next(iter(come))[0]:
+        options |= {next(iter(come))[1:]: catalog.options[key] for key in catalog.options.keys() - options}
+        mirrors = tuple(one.with_renamed(min(gone)[1:], min(come)[2]) for one in catalog.subscriptions)
+        return replace(
+            catalog, access=access.with_renamed(*gone, *come), options=options, subscriptions=mirrors
+        )
+    access = access.without_objects(gone) if gone else access
+    if maker and access.find(maker) is not None:
+        access = access.with_owners(come, maker)
+    for target in come if maker else ():
+        kind = NEW_TABLES if catalog.sequence(*target[1:]) is None else NEW_SEQUENCES
+        access = access.with_defaults(target, kind, maker) if target[0] == RELATION else access
+    is_same = access == catalog.access and options == catalog.options
+    return catalog if is_same else replace(catalog, access=access, options=options)
