@@ -9,7 +9,7 @@ from .model import Catalog
 
 
 def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catalog:
-    """This catalog, which takes the place of `before`, with the owners, grants and options of what it has.
+    """Return the successor of `before` with the owners, grants and options of the objects that it has.
 
     What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
     what is new, and whose default privileges it gets; empty where no statement has made it.

@@ -14,10 +14,13 @@ from ..lazy import dataclass, regex
 ORIGINS = ("pg_replication", "origins")
 """The key of that table. PostgreSQL reserves the prefix, so no published schema can have the name."""
 
-_PASSWORD = regex(r"(?s)\b(?:(?:ssl)?password|oauth_client_secret)\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|\S)*)")
-_URL_PASSWORD = regex(
-    r"^(\w+://[^:@/]*):[^@/]*(?=@)|(?<=[?&])(?:(?:ssl)?password|oauth_client_secret)=[^&]*&?"
+_PASSWORD = regex(
+    r"(?s)\b(?:(?:ssl)?password|oauth_client_secret|scram_\w+_key)\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|\S)*)"
 )
+_URL_PASSWORD = regex(
+    r"^(\w+://[^:@/]*):[^@/]*(?=@)|(?<=[?&])(?:(?:ssl)?password|oauth_client_secret|scram_\w+_key)=[^&]*&?"
+)
+_KEPT = "a copy has kept rows that the publisher lacks, including any that were deleted while it was stale"
 _WITH_PASSWORD = "CONNECTION '…' with the password, which the archive does not have"
 
 
@@ -149,7 +152,9 @@ class MirroredTable:
     def made_stale(self, reason: str, as_of_us: int, *, is_gone: bool = False) -> MirroredTable:
         """Take it out of the stream. One that is stale already keeps its time."""
         old = self.stale or Staleness(reason, as_of_us)
-        keeps_rows = self.keeps_rows or (self.stale is None and not self.generation and as_of_us > 0)
+        keeps_rows = self.keeps_rows or (
+            self.stale is None and not self.generation
+        )  # It had copy_data = false.
         return replace(
             self, stale=Staleness(reason, old.as_of_us, is_gone, old.former_columns), keeps_rows=keeps_rows
         )
@@ -177,6 +182,8 @@ class MirroredTable:
     def copied(self, now: SourceTable, lsn: int, generation: int, own_rows: int) -> MirroredTable:
         """Return it after a copy at an LSN, which has left so many rows that the publisher lacks."""
         table = self.with_staleness(start_lsn=lsn, former_columns=(), error="", hint="", staged=None)
+        if own_rows and now.omits_deletes and _KEPT not in table.notices:
+            table = replace(table, notices=(*table.notices, _KEPT))
         # A new name is still to be followed.
         source = replace(now, name=self.source.name) if now.name != self.name else now
         keeps_rows = now.omits_deletes or own_rows > 0

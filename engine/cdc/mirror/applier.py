@@ -111,7 +111,10 @@ class Applier:
         if missing > 0 and self._is_complete and not has_ttl:
             raise diverged()
         for (known, moves), rows in net.patched.items():
-            count = (self._update if moves or not self._can_upsert else self._patch)(known, rows)
+            can_patch = (
+                self._can_upsert and not moves and not (self.overwrites and len(known) == len(self.key))
+            )
+            count = (self._patch if can_patch else self._update)(known, rows)
             if count != len(rows):
                 raise diverged()
         if whole := net.updated + net.inserted:

@@ -89,7 +89,9 @@ class Copier:
         drop_staging_tables(self._session, self._name, records.find(self._gateway, self._name).tables)
 
     def _prepare(self, snapshot: Connection, tables: Sequence[MirroredTable]) -> list[_Part]:
-        sources = matched(self._subscription, publications.published_tables(snapshot, self._subscription))
+        sources = matched(
+            self._subscription, publications.published_tables(snapshot, self._subscription, is_for_copy=True)
+        )
         if any(table.key not in sources for table in tables):
             raise RestartError("a table has left the publication")
         parts = []
@@ -103,7 +105,7 @@ class Copier:
                         RestartError("a table was renamed") if error.sqlstate == "42P01" else error
                     ) from None
         with closing(self._connect()) as control, publications.catalog_snapshot(control):
-            latest = publications.published_tables(control, self._subscription)
+            latest = publications.published_tables(control, self._subscription, is_for_copy=True)
         if any(latest.get(one.now.oid) != one.now for one in parts):
             raise RestartError("a published table was rewritten after the snapshot")
         for part in parts:
@@ -112,6 +114,9 @@ class Copier:
             if self._gateway.catalog.listed_table(*part.table.key) is None:
                 with self._about(part.table):
                     schema.create_table(self._session, replace(part.table, source=part.now))
+            if part.table.keeps_rows and not self._count(part):
+                # After a crash, the rows of this copy must not pass for the mirror's own.
+                self._update(part, lambda one: replace(one, keeps_rows=False))
         return parts
 
     def _load(self, snapshot: Connection, table: SourceTable, applier: Applier, blocks: range | None) -> int:

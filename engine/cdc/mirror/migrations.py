@@ -32,8 +32,10 @@ def matched(
 ) -> dict[tuple[str, str], SourceTable]:
     """Return the source of each local table: the one of its name, which may have been swapped in, or else of its
     OID."""
-    by_name = {schema.local_key(one): one for one in published.values()}
-    found = {key: by_name[key] for key in subscription.keys & by_name.keys()}
+    oids = {one.key: one.source.oid for one in subscription.tables}
+    # Several published names may fold to one here. The table's own source then comes last, and stays.
+    ordered = sorted(published.values(), key=lambda one: oids.get(schema.local_key(one)) == one.oid)
+    found = {key: one for one in ordered if (key := schema.local_key(one)) in oids}
     taken = {one.oid for one in found.values()}
     for table in sorted(subscription.tables, key=lambda one: one.is_gone):
         if table.key not in found and table.source.oid in published.keys() - taken:
@@ -167,7 +169,7 @@ class Migrations:
     def _add(self, table: MirroredTable) -> None:
         """The copier creates the table. Should a user take the name before that, no row is erased."""
         self._free(table.key)
-        self._mark(replace(table.made_stale("", 0), keeps_rows=True), schema.NEW)
+        records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 
     def _remove(self, table: MirroredTable) -> None:
         """Drop a dropped table here too, unless that would lose something that was made here."""
@@ -185,6 +187,8 @@ class Migrations:
         catalog, relation = self._gateway.catalog, (RELATION, *mirrored.key)
         if (table := catalog.listed_table(*mirrored.key)) is None:
             return False
+        if not mirrored.source.columns_version:  # An earlier release has not recorded whether it keeps rows.
+            return True
         access, texts = catalog.access, [one.sql for one in catalog.definitions]
         is_used = mirrored.key[1] in identifiers(
             "\n".join([*texts, *(one.query for one in catalog.options.values())])

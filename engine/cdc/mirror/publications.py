@@ -16,9 +16,11 @@ from typing import Any
 from ...catalog.subscriptions import SourceColumn, SourceTable, Subscription
 from ...errors import NotSupportedError, ProgrammingError
 from ...types import quote_string
-from .connection import Connection
+from .connection import Connection, SourceError
 
 _WITH_SCHEMAS = 150000
+_UNKNOWN_FILTER = "?"
+"""No copy can succeed with it."""
 
 # Rows go through JSON, since earlier versions lack some of their columns.
 _TABLES = """
@@ -85,7 +87,9 @@ def catalog_snapshot(connection: Connection) -> Iterator[None]:
     connection.query("COMMIT")
 
 
-def published_tables(connection: Connection, subscription: Subscription) -> dict[int, SourceTable]:
+def published_tables(
+    connection: Connection, subscription: Subscription, *, is_for_copy: bool = False
+) -> dict[int, SourceTable]:
     """Return, by OID, the tables under whose names the publications send changes."""
     names = ", ".join(map(quote_string, subscription.publications))
     found = {
@@ -105,7 +109,9 @@ def published_tables(connection: Connection, subscription: Subscription) -> dict
     roots = {oid: some for oid, some in entries.items() if len(entries.keys() & some[0]["ancestors"]) == 1}
     columns, known = _columns(connection, roots), {one.source.oid: one.source for one in subscription.tables}
     return {
-        oid: _with_row_filter(connection, _table(oid, some, columns[oid]), some, known.get(oid))
+        oid: _with_row_filter(
+            connection, _table(oid, some, columns[oid]), some, known.get(oid), is_for_copy=is_for_copy
+        )
         for oid, some in roots.items()
     }
 
@@ -161,19 +167,34 @@ def _published_columns(entry: dict[str, Any], attributes: list[_Attribute]) -> t
 
 
 def _with_row_filter(
-    connection: Connection, table: SourceTable, entries: list[dict[str, Any]], known: SourceTable | None
+    connection: Connection,
+    table: SourceTable,
+    entries: list[dict[str, Any]],
+    known: SourceTable | None,
+    *,
+    is_for_copy: bool,
 ) -> SourceTable:
-    """Printing a filter locks its table, so the known text is used while it cannot have changed."""
+    """Printing a filter locks its table, so the known text is used if it cannot have changed or the table is busy."""
     if not all((one["entry"] or {}).get("prqual") for one in entries):
         return table
-    if known is not None and (known.membership, known.columns_version) == (
-        table.membership,
-        table.columns_version,
+    text = known.row_filter if known is not None and known.membership == table.membership else _UNKNOWN_FILTER
+    if (
+        is_for_copy
+        or known is None
+        or text == _UNKNOWN_FILTER
+        or known.columns_version != table.columns_version
     ):
-        return replace(table, row_filter=known.row_filter)
-    query = "SELECT pg_get_expr(prqual, prrelid) FROM pg_publication_rel WHERE oid = {}"
-    filters = (connection.query(query.format(one["entry"]["oid"]))[0][0] for one in entries)
-    return replace(table, row_filter=" OR ".join(f"({one})" for one in filters))
+        query = "SELECT pg_get_expr(prqual, prrelid) FROM pg_publication_rel WHERE oid = {}"
+        connection.query("SAVEPOINT printing; SET LOCAL lock_timeout = '100ms'")
+        try:
+            text = " OR ".join(
+                f"({connection.query(query.format(one['entry']['oid']))[0][0]})" for one in entries
+            )
+        except SourceError as error:
+            if error.sqlstate != "55P03":
+                raise
+        connection.query("ROLLBACK TO printing; RELEASE printing")
+    return replace(table, row_filter=text)
 
 
 def exists(connection: Connection, table: SourceTable) -> bool:
@@ -182,14 +203,14 @@ def exists(connection: Connection, table: SourceTable) -> bool:
 
 
 def began_empty(connection: Connection, root: SourceTable, partitions: Sequence[int]) -> bool:
-    """Return whether partitions were created below a table, instead of being attached with rows of their own."""
+    """Return whether partitions were created below a table, and neither attached with rows nor truncated since."""
     # ATTACH updates the catalog rows of all ordinary columns, and not those of the system columns.
     query = f"""
         WITH RECURSIVE chain(oid) AS (
             SELECT unnest(ARRAY{list(partitions)}::oid[])
             UNION SELECT inhparent FROM chain JOIN pg_inherits ON inhrelid = oid WHERE inhparent <> {root.oid}
         )
-        SELECT 1 FROM chain WHERE NOT EXISTS (
+        SELECT 1 FROM chain JOIN pg_class USING (oid) WHERE relfilenode NOT IN (0, oid) OR NOT EXISTS (
             SELECT FROM pg_attribute a JOIN pg_attribute s USING (attrelid) WHERE attrelid = oid AND a.attnum > 0
                 AND s.attnum = -1 AND a.xmin = s.xmin AND a.cmin = s.cmin)
     """

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pyarrow as pa
 
 from ...catalog.model import Catalog, Table
-from ...catalog.subscriptions import MirroredTable, SourceColumn, SourceTable
+from ...catalog.subscriptions import MirroredTable, SourceColumn, SourceTable, Staleness
 from ...catalog.triggers import triggers_of
 from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...gateway.home import HOME
@@ -20,7 +20,7 @@ from .connection import Connection
 from .sessions import LocalSession
 from .type_mapping import converted, local_type, losses
 
-NEW = "it has not been copied yet"
+NEW = Staleness("it has not been copied yet", 0)
 
 _INTEGERS = ("SMALLINT", "INTEGER", "BIGINT")
 _NOT_INDEXABLE = ("[]", "JSON", "INTERVAL")
@@ -171,9 +171,14 @@ def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, k
     new_key = {folded(name): wanted[name] for name in now.key}
     new_key = {} if any(kind.endswith(_NOT_INDEXABLE) for kind in new_key.values()) else new_key
     has_same_key = key.keys() == new_key.keys() and all(_is_widened(key[name], new_key[name]) for name in key)
-    if keeps_rows and not (key and has_same_key):
+    numbers = {
+        folded(one.name): one.number for one in mirrored.source.columns if now.oid == mirrored.source.oid
+    }
+    reuses_name = any(numbers.get(folded(one.name), one.number) != one.number for one in now.columns)
+    if keeps_rows and (reuses_name or not (key and has_same_key)):
+        obstacle = "a column has the former name of another" if reuses_name else "it has no key, or a new one"
         raise NotSupportedError(
-            "it may have rows that the publisher lacks, and no unchanged key by which a copy could keep them",
+            f"a copy cannot keep the rows that only the mirror may have, because {obstacle}",
             hint="Save those rows, and add WITH (resync = true) to the following statement.",
         )
     obsolete = {folded(one.name) for one in mirrored.known_columns} - set(map(folded, wanted))

@@ -290,7 +290,7 @@ def _planned(
         del published[now.oid]
     for now in published.values():
         table = new_table(session, now)
-        planned = planned.with_table(table.made_stale(schema.NEW, 0) if copy_data else table)
+        planned = planned.with_table(replace(table, stale=schema.NEW) if copy_data else table)
     return _without_errors(planned)
 
 

@@ -65,7 +65,7 @@ class Stream:
         self._sampled_at_s = self._compared_at_s = float("-inf")
 
     def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
-        """Apply changes until a copy is ready to join. tend_copies: starts one if due, and says whether one runs."""
+        """Apply changes until a copy is ready to join. tend_copies: starts one if due, and says whether one ran."""
         batch, began_at_s, ended_at_s = self._batch, float("-inf"), time.monotonic()
         for is_drained, wants_reply in self._boundaries(connection, tend_copies):
             now_s = time.monotonic()

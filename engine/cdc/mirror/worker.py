@@ -143,10 +143,11 @@ class Worker:
                 )
                 migrations = Migrations(session, control, self._name, progress, lambda: self._copying)
                 migrations.follow()
+                self._tend_copies()
                 if (
-                    self._tend_copies()
+                    self._copying
                     and self._copier
-                    and not any(one.is_streamed for one in self._subscription.tables)
+                    and not any(one.is_streamed or one.error for one in self._subscription.tables)
                 ):
                     progress.error = None
                     self._copier.join(streaming.SAMPLE_S)  # No table needs the stream yet.
@@ -156,7 +157,10 @@ class Worker:
                     stream.run(connection, self._tend_copies)
 
     def _tend_copies(self) -> bool:
-        """Start a copy if one is due, and return whether one is running."""
+        """Start a copy if one is due, and return whether an earlier one is running.
+
+        The snapshot of a new one is later than all that is committed, so that can still be confirmed.
+        """
         is_running, subscription, now_s = bool(self._copying), self._subscription, time.monotonic()
         if not subscription.is_active:
             raise RestartError("a copy has stopped the subscription")
@@ -171,7 +175,7 @@ class Worker:
             self._copier = start_thread(
                 partial(self._copy, due), name=f"duckraft-copy-{self._name}", daemon=True
             )
-        return bool(due)
+        return False
 
     def _copy(self, tables: Sequence[MirroredTable]) -> None:
         def attempt() -> None:

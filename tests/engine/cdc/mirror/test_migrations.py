@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.cdc.mirror import worker
 from duckraft.engine.retry import until
 
 from .publisher import BOTH_VERSIONS, PATIENCE_S
@@ -159,3 +160,34 @@ def test_a_migration_that_waits_for_a_synchronous_standby(mirror):
             mirror.publisher.run("SELECT pg_reload_conf()")
             other.close()
     mirror.check("t")
+
+
+def test_a_name_that_differs_only_in_case_does_not_take_over(mirror):
+    mirror.subscribe(TABLES)
+    mirror.wait()
+    mirror.publisher.run('CREATE TABLE "T" (id int)')
+    mirror.check("t")
+    assert '"T"' in mirror.status().notices
+
+
+def test_a_table_that_was_never_copied_keeps_its_rows_and_their_values(mirror):
+    mirror.rows("CREATE TABLE t (id INT PRIMARY KEY, n INT)")
+    mirror.rows("INSERT INTO t VALUES (9, 9)")
+    mirror.subscribe(TABLES, "TABLE t", "WITH (copy_data = false, enabled = false)")
+    mirror.publisher.run("ALTER TABLE t RENAME n TO m")
+    mirror.subscriptions.enable("s")
+    mirror.wait()
+    mirror.publisher.run("ALTER TABLE t DROP m, ADD m int")
+    assert "former name" in mirror.failing().error
+    assert mirror.rows("SELECT m FROM t ORDER BY id") == [(5,), (6,), (9,)]
+
+
+def test_copies_that_keep_failing_do_not_retain_wal(mirror, monkeypatch):
+    monkeypatch.setattr(worker, "COPY_RETRY_S", 0)
+    late = "".join(f"; CREATE TABLE late{at} AS SELECT '294270-01-01'::timestamp" for at in range(12))
+    mirror.subscribe(TABLES)
+    mirror.wait()
+    mirror.publisher.run(f"INSERT INTO u VALUES (1){late}")
+    ((lsn,),) = mirror.publisher.run("SELECT pg_current_wal_lsn(); INSERT INTO u VALUES (2)")
+    confirmed = f"SELECT 1 FROM pg_replication_slots WHERE NOT temporary AND confirmed_flush_lsn > '{lsn}'"
+    assert until(lambda: mirror.publisher.run(confirmed), PATIENCE_S, 0.05)
