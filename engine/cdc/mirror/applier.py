@@ -81,7 +81,7 @@ class Applier:
         """Insert the rows of a staging table, and return their number."""
         names = ", ".join(map(self._name, range(len(self._columns))))
         self._session.execute(
-            f"INSERT INTO {self._table} AS t ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
+            f"INSERT INTO {self._table} ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
         ).close()
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
@@ -126,7 +126,7 @@ class Applier:
         values = ", ".join(self._value(self._name(at), at) for at in positions)
         rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
         return self._session.execute(
-            f"INSERT INTO {self._table} AS t ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
+            f"INSERT INTO {self._table} ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
         )
 
     def _on_conflict(self, positions: Sequence[int]) -> str:
