@@ -91,8 +91,6 @@ class Context:
     in_duckdb: Callable[[str], str]
     """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
     _names: CatalogNames | None = None
-    is_subscriber = False
-    """Whether it applies a subscription, and so may change mirrored tables."""
     rerun_for_arrow: tuple[int, ...] = ()
     """The hashes of the latest queries that had to run again for Arrow. A routed one starts as Arrow next time."""
     may_queue = False

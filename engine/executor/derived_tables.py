@@ -45,7 +45,9 @@ def is_guarded(context: Context, table: Table) -> bool:
     """Whether `check_write` has anything to check."""
     catalog = context.gateway.catalog
     is_view = table.key in catalog.options and bool(catalog.options[table.key].query)
-    return is_view or (not context.is_subscriber and catalog.subscription_of(table.key) is not None)
+    return is_view or (
+        not context.connections.is_subscriber and catalog.subscription_of(table.key) is not None
+    )
 
 
 def check_write(context: Context, table: Table, sql: str) -> None:
@@ -92,7 +94,7 @@ def check_statement(context: Context, statement: Statement) -> None:
         _check_references(context, statement)
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.CREATE_TABLE:
-            for key in () if context.is_subscriber else _keys(context, statement):
+            for key in () if context.connections.is_subscriber else _keys(context, statement):
                 _check_replaceable(catalog, key)
     options = catalog.options if is_own(context, catalog) else committed_options(catalog)
     if empty := {key for key, one in options.items() if not one.is_populated}:
@@ -101,7 +103,7 @@ def check_statement(context: Context, statement: Statement) -> None:
 
 def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog) -> None:
     """Warn if a statement has read a mirror that was stale before it began, or is now."""
-    if context.is_subscriber or not before.subscriptions:
+    if context.connections.is_subscriber or not before.subscriptions:
         return
     stale = {
         table.key[1]: str(table.stale or f"stale: {one.error}")
@@ -162,7 +164,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
     """Columns of a mirror may be altered while the subscription is disabled, has stopped or cannot copy it."""
     catalog = context.gateway.catalog
     if (
-        context.is_subscriber
+        context.connections.is_subscriber
         or not catalog.subscriptions
         or statement.alteration.action in SORT_ACTIONS | OPTION_ACTIONS
     ):

@@ -260,7 +260,8 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
-    elif context.is_subscriber and statement.kind in ROW_WRITES:  # A column must not hold up a whole mirror.
+    elif context.connections.is_subscriber and statement.kind in ROW_WRITES:
+        # The name of a column must not hold up a whole mirror.
         text = " ".join(part for one in statement.references.names for part in one.name)
     text = with_foreign_texts(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():

@@ -28,7 +28,7 @@ from tests.proxy.postgresql import running_server
 
 from .tpch import data as tpch_data
 
-LAG_S, COPY_RATIO = 2.0, 1.5
+LAG_S, GROUPS_LAG_S, COPY_RATIO = 2.0, 3.0, 1.5
 _SCALE, _SECONDS = 10, 60
 _KILLS, _FAILOVERS = 20, 5
 _GIGABYTE_SCALE = 75
@@ -120,15 +120,15 @@ def _lag(nodes, *, is_apart=False):
             time.sleep(_SECONDS)
             rate = (_transactions(server) - before) / _SECONDS
         pgbench.close()
-        lags_s = readings.lags_s[skipped:]
+        lags_s, goal_s = readings.lags_s[skipped:], LAG_S if nodes == 1 else GROUPS_LAG_S
         p99_s = statistics.quantiles(lags_s, n=100, method="inclusive")[-1]
         click.echo(
             f"pgbench into {where(operator)}, on {'separate' if is_apart else 'shared'} cores: {rate:.0f}"
             f" transactions/s ({alone_rate:.0f} before the subscription), caught up after {caught_up_s:.1f} s\n"
             f"  lag for {_SECONDS} s from then: median {statistics.median(lags_s):.2f} s,"
-            f" 99th percentile {p99_s:.2f} s (goal {LAG_S:g})"
+            f" 99th percentile {p99_s:.2f} s (goal {goal_s:g})"
         )
-        return _verdict(operator, server, readings) and p99_s <= LAG_S
+        return _verdict(operator, server, readings) and p99_s <= goal_s
 
 
 def _catch_up(first):

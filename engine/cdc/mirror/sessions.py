@@ -42,6 +42,6 @@ OpenSession = Callable[[Client], LocalSession]
 def subscriber_session(open_session: OpenSession, name: str, user: str = "") -> Iterator[LocalSession]:
     """One for a subscription. Canceling the statement that opens it, if any, cancels its own. user: owns new tables."""
     with closing(open_session(Client(user, application=f"subscription {name}"))) as session:
-        session.is_counted, session.context.is_subscriber = False, True
+        session.is_counted, session.context.connections.is_subscriber = False, True
         with interruption.woken_by_stop(session.cancel):
             yield session

@@ -66,7 +66,7 @@ class Stream:
 
     def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
         """Apply changes until a copy is ready to join. tend_copies: starts one if due, and says whether one ran."""
-        batch, began_at_s, ended_at_s = self._batch, float("-inf"), time.monotonic()
+        batch, began_at_s, full_at_s = self._batch, float("-inf"), time.monotonic() + self._backlog_s()
         for is_drained, wants_reply in self._boundaries(connection, tend_copies):
             now_s = time.monotonic()
             if batch.lsn < self._first_lsn:
@@ -76,9 +76,7 @@ class Stream:
                 or batch.has_changes
                 or self._generation > self._origin.generation
             ):
-                is_due = (
-                    is_drained or now_s - ended_at_s >= self._backlog_s()
-                ) and now_s - began_at_s >= INTERVAL_S
+                is_due = (is_drained or now_s >= full_at_s) and now_s - began_at_s >= INTERVAL_S
             else:
                 if self._compared_at_s < self._sampled_at_s:
                     self._compare()
@@ -91,7 +89,7 @@ class Stream:
             if is_due:
                 self._commit(batch.lsn)
                 self._confirm(connection, is_copying=tend_copies())
-                began_at_s, ended_at_s = now_s, time.monotonic()
+                began_at_s, full_at_s = now_s, time.monotonic() + self._backlog_s()
             if (is_due or not has_changes) and any(one.is_joining for one in self._current().tables):
                 return
 

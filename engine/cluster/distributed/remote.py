@@ -193,6 +193,9 @@ class RemoteParticipant:
         del chunk_bytes  # Rows are sent as they come.
         if not write.is_serial and any(one.is_batch for one in self._targets):
             self._lock_for_streams(write.table)
+        elif self._context.connections.is_subscriber:  # It calls `load` from several threads.
+            for group in write.table.groups:
+                self._enter(group)
 
         def load(shard: int, _: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
             groups = _copies(write.table, shard)

@@ -116,7 +116,9 @@ def _write(
 ) -> dict[int, _Lane]:
     failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
     lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
-    if is_serial:
+    # Where no other session writes, the groups need not be locked in order, and can work at the same time.
+    is_unordered = job.table.is_distributed and connections.is_subscriber
+    if is_serial and not is_unordered:
         listed = list(pieces)
         for shard, lane in lanes.items():
             if own := [rows for number, rows in listed if number == shard]:
@@ -124,7 +126,9 @@ def _write(
         return lanes
     # The query has been planned by now, so a LIMIT in it takes the rows that come first.
     with nullcontext() if job.keeps_first else duck.unordered(connections.instance):
-        _feed(pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed)
+        _feed(
+            pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed and not is_unordered
+        )
     _check(lanes.values())
     return lanes
 

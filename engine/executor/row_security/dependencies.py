@@ -20,7 +20,9 @@ def check_ddl(context: Context, statement: Statement) -> None:
     replaces_table = statement.kind is StatementKind.CREATE_TABLE and statement.or_replace
     if not (replaces_table or statement.kind in (StatementKind.DROP, StatementKind.ALTER)):
         return
-    if context.is_subscriber and (replaces_table or statement.alteration.action is Action.SET_TYPE):
+    if context.connections.is_subscriber and (
+        replaces_table or statement.alteration.action is Action.SET_TYPE
+    ):
         return  # A policy that no longer binds refuses all statements.
     if statement.is_temporary or statement.target_kind in ("INDEX", "TRIGGER"):
         return

@@ -70,6 +70,8 @@ class SessionConnections:
         """What else must be told of an interruption of the running statement: its streams."""
         self.notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
         """What the session's user is still to be told of statements that have succeeded."""
+        self.is_subscriber = False
+        """Whether the session applies a subscription, and so is the one writer of its mirrored tables."""
         self.refuses_repeated_keys = False
         """Whether an INSERT … ON CONFLICT DO UPDATE must not give one key twice, as in PostgreSQL."""
         self.wants_exact: WantsExact | None = None

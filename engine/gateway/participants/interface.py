@@ -64,7 +64,7 @@ class Write:
     sql: its text without RETURNING, for a shard and the relation that has the rows. returning: that clause, or empty.
     is_whole: all rows of a shard must go into one statement, since later ones would see the effect of earlier ones.
     is_checked_later: the caller of `loader` checks the local keys itself. is_serial: it has all rows, and loads one
-    shard after the other, in the order of their locks.
+    shard after the other, in the order of their locks, if there can be other writers.
     """
 
     table: Table

@@ -14,7 +14,7 @@ def test_it_compares_at_one_lsn_under_load(mirror):
     mirror.subscribe("CREATE TABLE t (id serial PRIMARY KEY, v numeric); CREATE TABLE u AS SELECT 'a' AS v")
     mirror.wait()
     with mirror.database.session() as vandal:
-        vandal.context.is_subscriber = True
+        vandal.context.connections.is_subscriber = True
         vandal.execute("UPDATE u SET v = 'b'")
     is_over = threading.Event()
 

@@ -274,7 +274,7 @@ def test_a_second_worker_cannot_apply_the_same_changes(mirror):
     mirror.subscribe("CREATE TABLE t (n int)")
     mirror.wait()
     with mirror.database.session() as other:
-        other.context.is_subscriber = True
+        other.context.connections.is_subscriber = True
         other.execute("BEGIN")
         other.execute("INSERT INTO t VALUES (1)")
         other.execute("SELECT * FROM pg_replication.origins FOR UPDATE").fetchall()
