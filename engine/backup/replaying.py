@@ -173,7 +173,7 @@ class Replayed:
             use_shard(connection, number)
         logged = (one for commit in commits for one in commit.parts.operations_on(number))
         try:
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             for operation in operations.joined(logged):
                 operations.apply(connection, operation)
             duck.execute(connection, "COMMIT")

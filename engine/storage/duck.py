@@ -254,6 +254,12 @@ def parse(connection: Connection, sql: str) -> Statement | None:
     return statements[0] if len(statements) == 1 else None
 
 
+def begin(connection: Connection) -> None:
+    """Begin a transaction. A BEGIN that was canceled could fail and still leave one open. Raises errors.Error."""
+    with interruption.undisturbed():
+        execute(connection, "BEGIN")
+
+
 _CLEAN_UP_RETRIES, _CLEAN_UP_PAUSE_S = 20, 0.01
 
 

@@ -117,7 +117,7 @@ class KeyedWrites:
         """Begin the transaction, also again after a rollback."""
         self.began_at = self._maps.commits
         self._added.clear()
-        duck.execute(self.connection, "BEGIN")
+        duck.begin(self.connection)
 
     def rolled_back(self) -> None:
         """Restore the connection's settings after a statement that has failed."""

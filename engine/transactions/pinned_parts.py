@@ -78,7 +78,7 @@ class PinnedParts:
 
     def _insert(self, pinned: _Pinned) -> None:
         with interruption.undisturbed(), closing(duck.cursor(self._instance)) as connection:
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             for insert in pinned.parts.inserts(pinned.bodies()):
                 duck.execute(connection, insert.sql, insert.parameters)
             duck.execute(connection, "COMMIT")

@@ -38,7 +38,7 @@ class Moment:
             settings.settle(self._connection)
             with gateway.transactions.gate.snapshot():
                 self._tables = list(gateway.catalog.ready_tables())
-                duck.execute(self._connection, "BEGIN")
+                duck.begin(self._connection)
                 for store in list(gateway.transactions.stores.values()):
                     store.look(self._connection)
         except BaseException:

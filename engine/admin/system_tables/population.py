@@ -96,7 +96,7 @@ def _lists() -> dict[str, SystemTable]:
 
 
 def _fill(connection: duck.Connection, filled: Iterable[Content]) -> None:
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     for definition, name, rows in filled:
         duck.execute(connection, definition)
         if rows:

@@ -71,7 +71,7 @@ class Snapshots:
         with transactions.gate.snapshot():
             for place, copies in self._free.items():
                 for connection in copies:
-                    duck.execute(connection, "BEGIN")
+                    duck.begin(connection)
                     look(connection, list(transactions.stores) if place == WHOLE else [place])
         for connection in chain.from_iterable(self._free.values()):
             # The gateway's views, macros and types have a snapshot of their own, which begins with a look, too.

@@ -137,7 +137,7 @@ def run_and_publish(
     catalog_after: called when the text has run and is not committed; None if it leaves the catalog as it is.
     """
     connection = connections.gateway
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     try:
         duck.execute(connection, sql, parameters)
         if catalog_after is not None:

@@ -95,7 +95,7 @@ def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Defin
     """Return why a unique index would not hold with a new definition. Raises errors.Error if that is invalid."""
     gateway.transactions.show()
     with gateway.asking(about_rows=False) as connection:
-        duck.execute(connection, "BEGIN")  # Closing the connection rolls back.
+        duck.begin(connection)  # Closing the connection rolls back.
         duck.execute(connection, definition.sql)
         try:
             for shard in range(len(table.placements)):

@@ -63,7 +63,7 @@ def change_options(
         first=after.first if after.last is None else None,
     )
     connection = connections.gateway
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     try:
         duck.execute(connection, made.sql.replace("CREATE", "CREATE OR REPLACE", 1))
         value, was_drawn = (after.first, "false") if after.last is None else (after.last, "true")

@@ -126,7 +126,7 @@ def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
     has judged another one could be by then.
     """
     with checker.context.gateway.write_lock:
-        duck.execute(checker.connection, "BEGIN")
+        duck.begin(checker.connection)
         try:
             duck.execute(checker.connection, sql)
             checker.judge.check_new_macro(name[-1].lower())

@@ -68,11 +68,11 @@ class SessionEnvironment:
             ((was_enabled,),) = duck.rows(
                 connection, "SELECT system.main.current_setting('enable_optimizer')"
             )
-            # The optimizer would conclude from the empty tables here that the result is empty.
-            duck.execute(connection, "SET SESSION enable_optimizer = false")
             try:
+                # The optimizer would conclude from the empty tables here that the result is empty.
+                duck.execute(connection, "SET SESSION enable_optimizer = false")
                 # DuckDB replaces some calls of now() and leaves others: one transaction gives all the same time.
-                duck.execute(connection, "BEGIN")
+                duck.begin(connection)
                 try:
                     text = str(duck.rows(connection, f"EXPLAIN (SQL) {sql}", parameters)[0][1])
                     for name in set(_CLOCK_CALL.findall(text)):

@@ -153,7 +153,7 @@ class MarkedSnapshots:
                 found.connections = connections
             with self._gateway.transactions.gate.snapshot():
                 for number, connection in connections.items():
-                    duck.execute(connection, "BEGIN")
+                    duck.begin(connection)
                     look(connection, {number, *beside})
         except Error as error:
             found.error = error

@@ -93,7 +93,7 @@ def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
     if not change.copy:
         duck.execute(connection, f"DROP {change.kind} {name}")
         return
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     try:
         duck.execute(connection, f"DELETE FROM {name}; INSERT INTO {name} BY NAME FROM {change.copy}")
     except Error:

@@ -298,7 +298,7 @@ class SessionSnapshots:
         """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""
         self._admit(self._shared.stores)
         with self._shared.gate.snapshot():
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             if self._shared.stores:
                 look(connection, list(self._shared.stores))
 
@@ -355,7 +355,7 @@ class SessionSnapshots:
             with self._shared.gate.snapshot({*numbers, *beside}):
                 self._begin_reading(self._connections.gateway, numbers)
                 for number, connection in made.items():
-                    duck.execute(connection, "BEGIN")
+                    duck.begin(connection)
                     look(connection, {number, *beside})
 
         try:
@@ -468,10 +468,10 @@ class SessionSnapshots:
         self.end_reading()
         self._reading = connection
         try:
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             look(connection, numbers)
         except BaseException:
-            self.end_reading()  # A BEGIN that was interrupted may have begun one all the same.
+            self.end_reading()
             raise
 
     def _admit(self, numbers: Collection[int]) -> None:
@@ -504,15 +504,15 @@ class SessionSnapshots:
         with self._shared.gate.snapshot() as commits:
             self._held = [self._connections.gateway, *unwritten.values()]
             try:
-                duck.execute(self._connections.gateway, "BEGIN")
+                duck.begin(self._connections.gateway)
                 look(self._connections.gateway, numbers)
                 for number, connection in unwritten.items():
-                    duck.execute(connection, "BEGIN")
+                    duck.begin(connection)
                     self._shared.stores[number].look(connection)
                 self._hold_writers(transaction)
                 if self.along is not None:
                     duck.execute(self.along, "COMMIT")
-                    duck.execute(self.along, "BEGIN")
+                    duck.begin(self.along)
                     look(self.along, numbers)
             except BaseException:
                 self._end_held("ROLLBACK")

@@ -92,7 +92,7 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
     """Whether these have made the empty one. Who looks meanwhile finds the old one."""
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     try:
         duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
         for index in index_names(

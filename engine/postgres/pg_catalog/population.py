@@ -77,7 +77,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
         if is_shown and not (resized or lacks_views or lacks_functions or is_active):
             return
         with gateway.estimating() as connection:
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             if shown.definitions < 0:
                 _install(connection, gateway.name)
             if shown.databases != names:

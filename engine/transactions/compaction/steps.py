@@ -137,7 +137,7 @@ class ShardSteps:
     def _is_mark_passed(self) -> bool:
         """DuckDB does not list its snapshots, but a new unique index takes a retained version for a duplicate."""
         with self._store.key_maps.connect() as connection, self._store.memory.reserve():
-            duck.execute(connection, "BEGIN")
+            duck.begin(connection)
             try:
                 duck.execute(connection, f"CREATE UNIQUE INDEX probe ON {self._identity} (shard)")
             except IntegrityError:
@@ -154,7 +154,7 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
 
 def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Lowest | None = None) -> int:
     """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = generated_columns(connection, table, described)
     aliases = {name: f"c{at}" for at, (name, *_) in enumerate(described)}

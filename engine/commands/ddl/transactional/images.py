@@ -147,7 +147,7 @@ def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) ->
     """Raise NotSupportedError if a table cannot be made of its blueprint: it may call a macro that was dropped."""
     home = blueprint.table.placements[0]
     use_shard(connection, home)
-    duck.execute(connection, "BEGIN")
+    duck.begin(connection)
     try:
         for sql in _making(gateway, blueprint, schema_on(home, _TRIAL)):
             duck.execute(connection, sql)

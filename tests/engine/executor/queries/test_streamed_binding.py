@@ -6,6 +6,7 @@ import threading
 
 import pytest
 
+from duckraft.engine import interruption
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError, QueryCanceledError
 from duckraft.engine.planner.plan import MoveKind
@@ -137,6 +138,23 @@ def test_cancelling_ends_every_fragment(database: Database, session: Session) ->
         thread.join(timeout=0.05)
     assert len(raised) == 1
     assert left_behind(database, session) == ([], [], [])
+    assert rows(session, "SELECT count(*) FROM t") == [(1000,)]
+
+
+def test_a_cancel_request_does_not_interrupt_the_begin_of_planning(session, monkeypatch):
+    execute, interrupts, seen = duck.execute, [], []
+
+    def cancel_at_begin(connection, sql, *more):
+        if sql == "BEGIN" and not seen and (running := interruption._current.get()):
+            running.interrupt = lambda: interrupts.append(sql)
+            session.cancel()
+            seen.append(len(interrupts))
+        return execute(connection, sql, *more)
+
+    monkeypatch.setattr(duck, "execute", cancel_at_begin)
+    with pytest.raises(QueryCanceledError):
+        rows(session, "SELECT count(*) FROM t a JOIN t b ON a.g = b.k")
+    assert seen == [0]
     assert rows(session, "SELECT count(*) FROM t") == [(1000,)]
 
 

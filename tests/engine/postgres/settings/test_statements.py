@@ -157,8 +157,8 @@ def test_a_setting_fails_in_a_transaction_that_has_failed(client: Client) -> Non
         ("LISTEN channel", "0A000"),
         ("NOTIFY channel, 'text'", "0A000"),
         ("SET SESSION AUTHORIZATION somebody", "0A000"),
-        ("SET role = 'somebody'", "0A000"),
-        ("SELECT set_config('role', 'somebody', false)", "0A000"),
+        ("SET role = 'somebody'", "22023"),
+        ("SELECT set_config('role', 'somebody', false)", "22023"),
         ("SELECT set_config('session_authorization', 'somebody', false)", "0A000"),
     ],
 )
