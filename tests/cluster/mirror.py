@@ -28,7 +28,7 @@ _SUMS = """
         (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(delta) FROM pgbench_history)
 """
 _NEWEST = "SELECT epoch(max(mtime)) FROM pgbench_history"
-CRASH_POINTS = ("subscription-applied", "subscription-committed")
+CRASH_POINTS = ("subscription-copied", "subscription-applied", "subscription-committed")
 SETTINGS = ("wal_level=logical", "timezone=UTC")
 
 

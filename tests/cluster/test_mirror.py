@@ -25,7 +25,7 @@ def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
         mirror.initialize(server.address, 1)
         with mirror.running_pgbench(server.address, "--rate", "50"), mirror.reading(first) as readings:
             # The first hits the initial copy.
-            for turn, point in enumerate(("subscription-copied", *mirror.CRASH_POINTS)):
+            for turn, point in enumerate(mirror.CRASH_POINTS):
                 (armed := tmp_path / "armed" / point).touch()
                 if not turn:
                     mirror.subscribe(list(cluster.nodes.values())[-1], f"{server.address} password=hunter2")

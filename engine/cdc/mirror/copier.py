@@ -151,7 +151,6 @@ class Copier:
                     part,
                     partial(MirroredTable.with_staleness, staged=replace(staged, next_block=blocks.stop)),
                 )
-                crashpoints.reach("subscription-staged")
         return staged.first_lsn
 
     def _catch_up(self, parts: Sequence[_Part], starts: dict[int, int], snapshot_lsn: int) -> int:

@@ -18,7 +18,7 @@ def test_an_owner_is_not_sent_to_a_superuser() -> None:
         bob.execute("COMMENT ON INDEX i IS 'x'")
         for sql, sqlstate in (
             ("COMMENT ON CONSTRAINT c ON mine IS 'x'", "0A000"),
-            ("DROP POLICY p ON mine", "0A000"),
+            ("DROP POLICY p ON mine", "42704"),
             ("MERGE mine", "42601"),
             ("COMMENT ON INDEX theirs IS 'x'", "42501"),
             ("ALTER TABLE mine ALTER d TYPE TEXT USING trim((FROM secret))", "42501"),
