@@ -26,6 +26,8 @@ from .sessions import LocalSession
 from .type_mapping import converted, losses
 
 _ROWS = quote_identifier(HANDED_IN)
+_TARGET = "mirrored_row"
+"""An upsert needs an alias if its table is named `excluded`."""
 _Texts = Sequence[pa.Array | pa.ChunkedArray]
 _EQUAL_BUT_DISTINCT = ("INTERVAL", "FLOAT", "DOUBLE")
 """Types that compare 1 day as equal to 24 hours, or 0 to -0."""
@@ -81,7 +83,7 @@ class Applier:
         """Insert the rows of a staging table, and return their number."""
         names = ", ".join(map(self._name, range(len(self._columns))))
         self._session.execute(
-            f"INSERT INTO {self._table} ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
+            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
         ).close()
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
@@ -126,7 +128,7 @@ class Applier:
         values = ", ".join(self._value(self._name(at), at) for at in positions)
         rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
         return self._session.execute(
-            f"INSERT INTO {self._table} ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
+            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
         )
 
     def _on_conflict(self, positions: Sequence[int]) -> str:
