@@ -174,7 +174,7 @@ def _migrations(nodes):
         click.echo(
             f"into {where(operator)}: {dict(counts)}, {counts['wrong']} wrong readings; tables: {dict(tables)}"
         )
-    return not counts["wrong"] and set(tables) <= {"equal", "stale"}
+    return (counts["wrong"], tables["equal"], tables["different"]) == (0, migrations.LIVE_TABLES, 0)
 
 
 def _random_updates(nodes):

@@ -18,6 +18,7 @@ import psycopg
 from . import mirror
 
 _TABLES = 4
+LIVE_TABLES = _TABLES + 1  # With the ledger.
 _COLUMNS = (
     "SELECT attname FROM pg_attribute WHERE attrelid = %s::regclass AND attname LIKE 'v%%' ORDER BY attnum"
 )

@@ -58,4 +58,4 @@ def test_generated_migrations_need_no_operator(tmp_path):
         operated(tmp_path, 1, lambda place: [*alone(place), "--allow-files"]) as operator,
     ):
         counts, tables = migrations.trial(operator, server, 15, pause_s=0.5, kill_every_s=4)
-    assert (counts["wrong"], tables["equal"], tables["different"]) == (0, 5, 0)
+    assert (counts["wrong"], tables["equal"], tables["different"]) == (0, migrations.LIVE_TABLES, 0)

@@ -87,7 +87,8 @@ def test_replicas_do_not_each_pick_their_own_arbitrary_rows(session):
 @pytest.mark.parametrize("seed", range(6))
 def test_any_statistics_give_the_same_rows(session, seed):
     with misestimated(seed):
-        assert any([streamed_plan(session, sql).moves() for sql in MOVING + OTHERS])  # noqa: C419
+        moves = [streamed_plan(session, sql).moves() for sql in MOVING + OTHERS]
+    assert any(moves)
 
 
 def test_parameters_are_bound_into_the_plan(session):
