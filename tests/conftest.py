@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -61,6 +62,31 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.timeout(TIMED_LIMIT_S, func_only=True))
             if HAS_SECOND_TRY:
                 item.add_marker(pytest.mark.flaky(reruns=1))
+
+
+_FAILED = pytest.StashKey[bool]()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item):
+    """Record a failure, and keep its traceback for the report of the second try."""
+    item.stash[_FAILED] = False
+    try:
+        return (yield)
+    except (Exception, pytest.fail.Exception):
+        if item.get_closest_marker("flaky") is not None:
+            item.stash[_FAILED] = True
+            item.add_report_section("call", "failure", traceback.format_exc(-4))
+        raise
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item):
+    """Give a second try new fixtures for its module: a shared cluster still has what the first try created."""
+    if item.stash.get(_FAILED, False):
+        for definitions in item._fixtureinfo.name2fixturedefs.values():
+            if definitions[-1].scope == "module":
+                definitions[-1].finish(item._request)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

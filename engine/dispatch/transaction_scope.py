@@ -5,12 +5,15 @@ from __future__ import annotations
 from contextlib import suppress
 
 from ..commands import admin_commands
-from ..errors import Error, IntegrityError, ProgrammingError
+from ..errors import Error, IntegrityError, OperationalError, ProgrammingError, SerializationError
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
 from ..executor.dml import temporary
 from ..executor.privileges import permission
+from ..executor.remote.failover_wait import TURN_S
 from ..gateway.results.result import Result
+from ..gateway.services.access_control import LOST
+from ..parser.consistency import Consistency
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..transactions.transaction import State
@@ -85,6 +88,8 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
         from ..cluster.distributed.names.unavailable_shards import tell_missing
 
         tell_missing(context, statement, error)
+    if isinstance(error, SerializationError) and _has_lost_user(context):
+        return OperationalError(LOST, sqlstate="57P01")
     if isinstance(error, RecursionError):
         return ProgrammingError(
             "statement is too deeply nested",
@@ -92,3 +97,13 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
             hint="Put long lists into a table, or split the statement.",
         )
     return admin_commands.better(statement.written, error)
+
+
+def _has_lost_user(context: Context) -> bool:
+    """Return whether the session's user was dropped. The primary may disconnect it before this replica knows why."""
+    cluster = context.gateway.cluster
+    if cluster is None or cluster.is_primary or not context.client.identity:
+        return False
+    with suppress(Error):
+        cluster.wait_readable(Consistency.STRONG, TURN_S, only_definitions=True)
+    return context.gateway.access.is_lost(context.client)

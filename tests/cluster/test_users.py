@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 
 import psycopg
 import pytest
@@ -75,7 +75,7 @@ def test_sessions_end_with_their_user_on_every_node(cluster: Cluster) -> None:
         admin = open_ones.enter_context(connect(cluster["n1"], "ada"))
         admin.execute("CREATE USER eve PASSWORD 'eve'")
         admin.execute("GRANT SELECT, INSERT ON t TO eve")
-        clients = [open_ones.enter_context(connect(each, "eve")) for each in cluster.nodes.values()]
+        clients = [open_ones.enter_context(closing(connect(each, "eve"))) for each in cluster.nodes.values()]
         for number, client in enumerate(clients):
             client.execute("BEGIN")
             client.execute("INSERT INTO t VALUES (%s)", [100 + number])
