@@ -12,7 +12,8 @@ from __future__ import annotations
 import builtins
 import os
 import sys
-from typing import Literal, TypeGuard
+from enum import StrEnum
+from typing import Literal, Self, TypeGuard
 
 from .lazy import dataclass
 
@@ -51,6 +52,16 @@ class Violated:
     column: str | None = None
 
 
+class Reason(StrEnum):
+    """A reason tells another node which refusal an error is, where its SQLSTATE does not."""
+
+    CATALOG_CHANGED = "catalog changed"
+    CHECKPOINTING = "checkpointing"
+    CONCURRENT_DDL = "concurrent DDL"
+    NOW_DISTRIBUTED = "now distributed"
+    OUTDATED_TASK = "outdated task"
+
+
 class Error(Exception):
     """Base of every error that duckraft raises on purpose.
 
@@ -63,6 +74,9 @@ class Error(Exception):
 
     sqlstate = "XX000"
     retryable = False
+    reason_code: Reason | None = None
+    catalog_version: int | None = None
+    """With CATALOG_CHANGED, this is the version of the refusing node."""
 
     def __init__(
         self,
@@ -90,6 +104,11 @@ class Error(Exception):
 
     def __str__(self) -> str:
         return self.message
+
+    def because(self, reason: Reason | None, catalog_version: int | None = None) -> Self:
+        """Set the fields on which another node acts, and return the error."""
+        self.reason_code, self.catalog_version = reason, catalog_version
+        return self
 
     @property
     def is_undone(self) -> bool:

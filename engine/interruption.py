@@ -151,7 +151,7 @@ class Running:
         """A call of its session begins to work on it. Raises QueryCanceledError if it must stop."""
         self._token = _current.set(self)
         self._entered_at = time.monotonic()
-        self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
+        self.move_to_this_thread()
         self._busy = True
         if (slot := self.slot) is not None:
             slot.resume()
@@ -160,6 +160,10 @@ class Running:
         except QueryCanceledError:
             self.leave()
             raise
+
+    def move_to_this_thread(self) -> None:
+        """Measure its CPU time in the calling thread from now on."""
+        self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
 
     def leave(self) -> None:
         """That call is over; rows may still be to come."""

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from . import forking, interruption
 from .access.masking import masked
@@ -40,12 +40,14 @@ from .gateway.services.access_control import EMBEDDED
 from .gateway.services.sessions import Client
 from .interruption import Running
 from .monitoring.execution import Execution
+from .node_requests import Request
 from .parser import nesting
 from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
 from .parser.statement import Statement
 from .planner.costs import Step, StepState
 from .storage import duck
+from .tasks import BLOCKING, Task, complete
 from .transactions.transaction import State
 from .types import Parameters, quote_string
 
@@ -175,10 +177,15 @@ class Session(DeprecatedLookups):
         is_translated, written = written is not None, sql if written is None else written
         is_final = rows is None and (is_translated or self.context.dialect is Dialect.DUCKDB)
         cached = self.cached_plans.get(sql) if is_final else None
-        if cached is not None and cached.is_exact and (result := self.try_cached(cached, parameters, arrow)):
-            return result
+        if cached is not None and cached.is_exact:
+            result = self.try_cached(cached, parameters, arrow)
+            if result or (result := complete(self.run_cached(cached, parameters, arrow))):
+                return result
         given, epoch, was_alone = sql, self.cached_plans.epoch(), not self.in_transaction
-        running = self._begin(written, parameters)
+        running = Running(self.context.connections.interrupt, self.context.timeout_s)
+        shown = masked(written)
+        self.context.limits.enter(running, waits=True)
+        self._begin(running, shown, parameters)
         execution = self.context.execution
         try:
             if self._closed:
@@ -212,8 +219,8 @@ class Session(DeprecatedLookups):
             self.context.wants_arrow = None
             running.leave()
             self.context.limits.leave()
-        if is_final and sql is given and (execution.is_point or result.tag == "BEGIN"):
-            self.cached_plans.learn(sql, self.statement, epoch, has_parameters=bool(parameters))
+        if is_final and sql is given:
+            self.cached_plans.learn(sql, self.statement, epoch, parameters, result)
         if result.tag == "PREPARE":
             prepared_statements.note_source(self.context, written, epoch.catalog)
         if not result.streaming:
@@ -258,13 +265,15 @@ class Session(DeprecatedLookups):
         It never waits or raises, so an event loop may call it.
         """
         context = self.context
-        if self._results.may_occupy or self._reconnection.is_due() or not context.limits.enter(None):
+        if plan.run is None or (plan.task and context.connections.transactions.current is None):
+            return None
+        if (arguments := self._enter_cached(plan, parameters, None)) is None:
             return None
         began_at, began_s = time.time(), time.monotonic()
         execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
         context.execution, context.wants_arrow = execution, arrow
         try:
-            result = None if self._closed else self.cached_plans.try_run(plan, parameters)
+            result = plan.run(arguments)
         finally:
             context.wants_arrow = None
             context.limits.leave()
@@ -276,6 +285,81 @@ class Session(DeprecatedLookups):
             if self._is_monitored:
                 context.gateway.monitor.finish(execution, time.monotonic() - began_s)
         return result
+
+    def run_cached(
+        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
+    ) -> Task[Result | None]:
+        """As `try_cached`, as a task that may wait and can be canceled. Raises errors.Error."""
+        if plan.task is None:
+            return None
+        context = self.context
+        running = Running(context.connections.interrupt, context.timeout_s)
+        if (arguments := self._enter_cached(plan, parameters, running)) is None:
+            running.end()
+            return None
+        self._begin(running, plan.shown, parameters)
+        execution, context.wants_arrow = context.execution, arrow
+        try:
+            running.enter()
+            result = yield from self.cached_plans.guard(plan, plan.task(arguments))
+            if result is None:
+                running.on_end = None
+            else:
+                execution.rows = max(result.rowcount, result.kept_rows)
+            if (transaction := context.connections.transactions.current) is not None and transaction.failure:
+                yield BLOCKING  # It is about to be rolled back.
+            return result
+        except BaseException as error:
+            context.notices.clear()
+            execution.fail(error)
+            if (reported := self._reported(running, error)) is error:
+                raise
+            raise reported from (error if is_bug(error) else None)
+        finally:
+            context.wants_arrow = None
+            running.leave()
+            running.end()
+            context.limits.leave()
+
+    def _enter_cached(
+        self, plan: CachedPlan, parameters: Parameters, running: Running | None
+    ) -> list[Any] | None:
+        """Enter the session's limits and return a plan's arguments, if the plan can run now."""
+        limits = self.context.limits
+        if self._results.may_occupy or self._reconnection.is_due() or not limits.enter(running, waits=False):
+            return None
+        if self._closed or (arguments := self.cached_plans.arguments(plan, parameters)) is None:
+            limits.leave()
+            return None
+        return arguments
+
+    def submit(
+        self,
+        batch: Sequence[Request],
+        arrow: WantsArrow | None = None,
+        rows: pa.RecordBatchReader | None = None,
+    ) -> Task[Result]:
+        """Run requests of another node in order, and return the last one's result. Raises errors.Error.
+
+        arrow, rows: as in `execute`, for the last. If its result is streaming, the task has moved to a thread.
+        """
+        for request in batch[:-1]:
+            (yield from self.submit([request])).close()
+        request, context = batch[-1], self.context
+        if (
+            rows is None
+            and (plan := self.cached_plans.for_request(request))
+            and (plan.is_exact or arrow is None)
+        ):
+            result = self.try_cached(plan, request.parameters, arrow)
+            if result or (result := (yield from self.run_cached(plan, request.parameters, arrow))):
+                return result
+        yield BLOCKING
+        outer, context.request = context.request, request
+        try:
+            return self.execute(request.sql, request.parameters, rows, arrow=arrow)
+        finally:
+            context.request = outer
 
     @property
     def _is_monitored(self) -> bool:
@@ -425,11 +509,8 @@ class Session(DeprecatedLookups):
     def _resolved(self, sql: str) -> str:
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
-    def _begin(self, sql: str, parameters: Parameters) -> Running:
+    def _begin(self, running: Running, statement: str, parameters: Parameters) -> None:
         """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
-        running = Running(self.context.connections.interrupt, self.context.timeout_s)
-        statement = masked(sql)
-        self.context.limits.enter(running)
         self._running = running
         self.statement, self.since = statement, time.time()
         execution = Execution(statement, self.name, self.since, self.client.user, parameters)
@@ -438,7 +519,6 @@ class Session(DeprecatedLookups):
         self.context.may_queue = self.is_counted and interruption.current() is None
         if self._is_monitored:
             running.on_end = partial(self.context.gateway.monitor.finish, execution)
-        return running
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
         """Plan a query without running it. Raises errors.Error."""

@@ -1,8 +1,8 @@
 """One client's socket, whatever it speaks: bytes in, messages to a worker, bytes out.
 
-The event loop moves bytes, and answers what needs no wait. Other messages are handled by a worker thread, one after the
-other, which is taken when the first comes and given back when none is left. A worker of a client that is not encrypted
-reads and writes the socket itself for as long as more keeps coming (`direct.py`).
+The event loop moves bytes, and runs what needs only short waits (`scheduler.py`). Other messages are handled by a
+worker thread, which is taken when the first comes and given back when none is left. A worker of a client that is not
+encrypted reads and writes the socket itself for as long as more keeps coming (`direct.py`).
 Promises: messages are handled in order, by one thread at a time; a client that sends faster than it is served, or reads
 slower, is slowed down, in bounded memory; when the client is gone its statement is cancelled and its session closed.
 Leaves to others: what the bytes mean (the protocols' subclasses, as `speaking.py` asks), how many clients there may be
@@ -15,10 +15,13 @@ import asyncio
 import threading
 import time
 from collections import deque
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NoReturn, cast
 
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.services.access_control import LOST
+from duckraft.engine.tasks import complete
 
 from .direct import DirectSocket
 from .server import Address, Listening
@@ -293,8 +296,12 @@ class Connection(asyncio.Protocol, Speaking[M]):
             return
         # Only a worker waits for a client that does not read its answers.
         if not self._working and self._writable and (answer := self.answer_at_once(data)) is not None:
-            self._write(answer)
             self._was_answered_at_once = True
+            if isinstance(answer, bytes):
+                self._write(answer)
+            else:
+                self._working = True
+                self.server.scheduler.start(answer, self._after_task, self._continue_in_worker)
             return
         self._received_bytes += len(data)
         self._put(self._messages(data))
@@ -387,6 +394,22 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self.server.workers.start(self._work)
         self._pause_or_resume()
 
+    def put_first(self, messages: Sequence[M]) -> None:
+        """Have a worker handle what a task of `answer_at_once` has left undone, before anything that came since."""
+        with self._changed:
+            self._inbox.extendleft(reversed(messages))
+
+    def _after_task(self) -> None:
+        """Send what a task has answered, and go on with what has happened meanwhile. In the event loop."""
+        self.flush()
+        if self._inbox or self.lost or self._retiring:
+            self.server.workers.start(self._work)
+        else:
+            self._working = False
+
+    def _continue_in_worker(self, rest: Callable[[], None]) -> None:
+        self.server.workers.start(partial(self._work, rest))
+
     def _own(self) -> None:
         """Let the worker that begins read the socket. In the event loop."""
         transport = self.transport
@@ -422,7 +445,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         direct = self._direct
         data = direct.read() if direct is not None else None
         answer = self.answer_at_once(data) if data else None  # Then the loop can answer the next as well.
-        if answer is not None:
+        if isinstance(answer, bytes):
             self.send(answer)
             self.flush()
         messages = self._messages(data) if data and answer is None else []
@@ -435,6 +458,9 @@ class Connection(asyncio.Protocol, Speaking[M]):
                 raise ConnectionLost
         if data:
             self.listening.received_bytes += len(data)
+        if answer is not None and not isinstance(answer, bytes):
+            complete(answer)
+            self.flush()
         return data is not None and answer is None
 
     def _give_back(self) -> bool:
@@ -463,9 +489,10 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.listening.sent_bytes += written
         return data[written:]
 
-    def _work(self) -> None:
+    def _work(self, first: Callable[[], None] = lambda: None) -> None:
         """Handle what is in the inbox. In a worker."""
         try:
+            first()
             while (message := self._take()) is not None:
                 if isinstance(message, Fatal):
                     self._leave(message.error)

@@ -29,6 +29,7 @@ from .crowd import Crowd
 from .databases import Databases
 from .limits import Limits
 from .log_ins import LogIns
+from .scheduler import Scheduler
 from .workers import Work, Workers
 
 if TYPE_CHECKING:
@@ -115,6 +116,7 @@ class Server:
         self.databases = Databases(database, lambda: self.connections.copy())
         database.gateway.databases = self.databases
         self.loop = asyncio.get_running_loop()
+        self.scheduler = Scheduler(self.loop)
         self.thread = threading.get_ident()
         self.started_at = time.time()
         self.connections: set[Connection[Any]] = set()
@@ -303,6 +305,7 @@ class Server:
         self._stop_listening(of_whole_sessions=False)
         for end in self.at_end:
             await end()
+        self.scheduler.close()
         await self.beside(self.workers.close)
         await self.beside(self.databases.close)
         self.database.gateway.databases = None

@@ -10,6 +10,7 @@ from typing import ClassVar, Generic, TypeVar
 
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.tasks import Task
 
 M = TypeVar("M")
 """The messages of a protocol."""
@@ -58,9 +59,10 @@ class Speaking(Generic[M]):
             messages.append(Fatal(error))
         return messages
 
-    def answer_at_once(self, _data: bytes, /) -> bytes | None:
+    def answer_at_once(self, _data: bytes, /) -> bytes | Task[None] | None:
         """Do what these bytes ask for, if that needs no wait, and give the answer; else do nothing, and give None.
 
+        If it needs only short waits, return a task that sends the answer itself.
         Called in the event loop or a worker, while nothing else is under way.
         """
         return None

@@ -29,6 +29,7 @@ from ..storage import duck
 from ..storage.archive.objects import Objects
 from ..storage.archive.timeline import BaseBackup, Timeline, shown
 from ..storage.directory import replace_file
+from ..tasks import complete
 from ..transactions.distributed.names import PREFIX, decider_of
 from ..transactions.distributed.steps import HOME
 from .outlines import archived_groups, group_location, outlines_from
@@ -184,7 +185,7 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
         with scratch.opened(places[group]) as gateway, gateway.writing() as transactions:
             for name in prepared[group]:
                 if name not in prepared.get(decider_of(name).lower(), ()):  # Else its user has yet to decide.
-                    transactions.preparing.end(name, lambda _: True, commits=name in decided)
+                    complete(transactions.preparing.end(name, lambda _: True, commits=name in decided))
 
 
 def _end_us(timeline: Timeline, base: BaseBackup) -> int:

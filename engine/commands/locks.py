@@ -18,8 +18,8 @@ from ..executor.used_tables import uses_of
 from ..gateway import composed
 from ..gateway.composed import Composed
 from ..gateway.connections.table_locks import DdlScope, FindUses
-from ..gateway.participants.markers import FOR_DDL, is_coordinator
 from ..gateway.results.result import Result
+from ..node_requests import Hint
 from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope
 from ..parser.locking import LockResource, LockTable, TableMode, UnlockResource, parse_lock
 from ..parser.reader import Piece
@@ -57,9 +57,7 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
                 return Result((TOKEN,), "LOCK", rows=[(token,)], rowcount=1)
         case UnlockResource():
             _unlock_resource(context, asked)
-        case LockTable() if statement.text.startswith(f"LOCK{FOR_DDL}") and is_coordinator(
-            context.gateway, context.client
-        ):
+        case LockTable() if Hint.FOR_DDL in context.request.hints:
             _lock_for_ddl(context, DdlScope(uses_of(context, statement).written))
         case LockTable():
             _lock_table(context, asked, partial(uses_of, context, statement))

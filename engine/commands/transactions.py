@@ -13,13 +13,12 @@ from dataclasses import replace
 
 from .. import interruption
 from ..catalog.standby import takes_no_changes
-from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError
+from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
 from ..executor.context import Context
 from ..executor.dml.temporary import note_temporaries
-from ..executor.queries.fragments import is_planned
 from ..gateway.gateway import Gateway
-from ..gateway.participants.markers import OVER_VIEWS
 from ..gateway.results.result import Result
+from ..node_requests import Hint, Snapshot
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..parser.transaction import (
@@ -38,13 +37,13 @@ from ..parser.transaction import (
     SetSession,
     SetTransaction,
 )
+from ..tasks import BLOCKING, Task, complete
 from ..transactions.distributed.names import PREFIX
 from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction
 from ..types import Column, Parameters
 from . import settings
 
-CHECKPOINTING = "cannot take a snapshot until a checkpoint has ended"
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 
 
@@ -69,14 +68,14 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
         case SetConstraints(names, deferred):
             return _set_constraints(context, names, deferred=deferred)
         case Prepare(name):
-            return _prepare(context, name)
+            return complete(prepare(context, name))
         case EndPrepared(name, commits):
-            return _end_prepared(context, name, commits=commits)
+            return complete(end_prepared(context, name, commits=commits))
         case HoldCommits(duration_ms):
-            return _hold_commits(context, duration_ms / 1000, statement.written)
+            return _hold_commits(context, duration_ms / 1000) if duration_ms else release_commits(context)
         case HoldSnapshot(is_on):
             return _hold_snapshot(
-                context, is_on=is_on, is_for_fragments=is_planned(context, statement.written)
+                context, is_on=is_on, is_for_fragments=Hint.PLANNED in context.request.hints
             )
 
 
@@ -142,7 +141,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
     return Result((), tag)
 
 
-def _prepare(context: Context, name: str) -> Result:
+def prepare(context: Context, name: str) -> Task[Result]:
     """PREPARE TRANSACTION. One that has failed is rolled back, as by COMMIT."""
     transactions, verb = context.connections.transactions, "PREPARE TRANSACTION"
     transaction = _open_transaction(context, verb)
@@ -151,23 +150,25 @@ def _prepare(context: Context, name: str) -> Result:
         raise transaction.failure
     if transaction.state is State.ACTIVE:
         context.gateway.transactions.check_takes_changes(transaction)
-        _expect_prepared(context.gateway)
+        yield from _expect_prepared(context.gateway)
     client = context.client
-    if transactions.preparing.prepare(name, Owner(client.user, client.identity)):
+    if (yield from transactions.preparing.prepare(name, Owner(client.user, client.identity))):
         return Result((), verb)
     context.notices.append(_NOT_COMMITTED)
     return Result((), "ROLLBACK")
 
 
-def _expect_prepared(gateway: Gateway) -> None:
+def _expect_prepared(gateway: Gateway) -> Task[None]:
     """Say in the catalog, once, that the shards may have prepared transactions. Raises errors.Error."""
     if not gateway.catalog.prepares:
+        yield BLOCKING
         with gateway.write_lock:
             gateway.shard_files.ensure([])  # The reference shard takes those that have changed nothing.
             gateway.catalogs.publish(replace(gateway.catalog, prepares=True))
 
 
-def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
+def end_prepared(context: Context, name: str, *, commits: bool) -> Task[Result]:
+    """Run COMMIT PREPARED or ROLLBACK PREPARED. Raises errors.Error."""
     transactions, verb = context.connections.transactions, f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED"
     if context.gateway.catalog.standby is not None:
         raise takes_no_changes()
@@ -180,7 +181,7 @@ def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
         )
     # Its owner must not end one part of a distributed transaction alone.
     is_part = name.startswith(PREFIX) and context.gateway.groups is not None
-    transactions.preparing.end(
+    yield from transactions.preparing.end(
         name, lambda owner: may_end(context, None if is_part else owner), commits=commits
     )
     return Result((), verb)
@@ -280,18 +281,28 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
     return transaction
 
 
-def _hold_commits(context: Context, duration_s: float, sql: str) -> Result:
+def data_version(context: Context) -> Result:
+    """Answer `node_requests.DataVersion`. A prepared transaction may already be committed in another group."""
+    gateway = context.gateway
+    is_settled = not gateway.transactions.prepared.names and gateway.transactions.failure is None
+    version = gateway.versions.token if is_settled else None
+    return Result((Column("data_version", "VARCHAR"),), "SELECT", rows=[(version,)])
+
+
+def release_commits(context: Context) -> Result:
+    """End a HOLD COMMITS, and return whether no commit has begun since."""
+    held, context.held_commits = context.held_commits, None
+    is_whole = held is not None and context.gateway.transactions.holds.let_go(held)
+    return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
+
+
+def _hold_commits(context: Context, duration_s: float) -> Result:
     """HOLD COMMITS: begin a transaction that sees the database as it stays until the hold ends.
 
-    It tells which transactions are prepared: they may end at any time. When they are let go, it tells whether all
-    commits have waited. Raises errors.Error.
+    It tells which transactions are prepared: they may end at any time. Raises errors.Error.
     """
     transactions, held = context.connections.transactions, context.held_commits
     holds = transactions.shared.holds
-    if not duration_s:
-        context.held_commits = None
-        is_whole = held is not None and holds.let_go(held)
-        return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
     access = context.gateway.access
     if access.has_users and not access.may_everything(context.client):
         raise ProgrammingError(
@@ -305,15 +316,20 @@ def _hold_commits(context: Context, duration_s: float, sql: str) -> Result:
             sqlstate="25001",
             hint="HOLD COMMITS starts its own transaction. COMMIT or ROLLBACK first.",
         )
-    if held is None:
+    if isinstance(context.request, Snapshot) and not context.request.pause_ms:
+        release_commits(context)
+        context.held_commits = holds.watch()
+    elif held is None:
         context.held_commits = holds.hold(duration_s)
     else:  # One that was too short stays so, for who lets it go.
         holds.renew(held, duration_s)
-    is_for_fragments = is_planned(context, sql)
-    is_over_views = is_for_fragments and OVER_VIEWS in sql
+    is_for_fragments = Hint.PLANNED in context.request.hints
+    is_over_views = Hint.OVER_VIEWS in context.request.hints
     if context.client.node and not is_over_views and transactions.shared.is_held_up():
         # It must not wait here, since it may be holding other groups, too.
-        raise OperationalError(CHECKPOINTING, sqlstate="55006", retryable=True)
+        raise OperationalError(
+            "cannot take a snapshot until a checkpoint has ended", sqlstate="55006", retryable=True
+        ).because(Reason.CHECKPOINTING)
     names = (
         transactions.shared.prepared.names
     )  # Before it looks: one that ends now is in both rather than in none.

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from ..commands.transactions import data_version
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
 from ..executor.dml import listed_rows
@@ -12,14 +13,12 @@ from ..executor.privileges import permission
 from ..executor.queries import fragments
 from ..executor.translations import is_outdated
 from ..executor.uncommitted_ddl import uncommitted_access, wait_for_ddl
-from ..gateway.participants.markers import HANDOVER, REQUEST, is_coordinator
 from ..gateway.results.result import Result
+from ..node_requests import Call, DataVersion, Handover
 from ..parser import nesting
 from ..parser.statement import Statement
 from ..storage import duck
 from ..types import Parameters
-
-_OF_NODES = frozenset({REQUEST, HANDOVER})
 
 
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -27,13 +26,7 @@ def authorize(proceed: Handler, context: Context, statement: Statement, paramete
     sql = statement.written
     if is_outdated(context, statement):
         raise layout_changes.OutdatedTranslationError
-    if sql in _OF_NODES and (answer := _answer_node(context, sql, parameters)) is not None:
-        return answer
-    if (
-        context.client.node
-        and not parameters
-        and (answer := fragments.run_fragment(context, sql)) is not None
-    ):
+    if sql == context.request.sql and (answer := _answer_node(context)) is not None:
         return answer
     if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
         # A long list of literals becomes a load, so that the check need not parse it.
@@ -84,15 +77,18 @@ def _check(context: Context, statement: Statement) -> None:
     permission.admit(context, statement)
 
 
-def _answer_node(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Carry out a request of another node; None if the client is none."""
-    match parameters:
-        case [bytes() as request] if sql == REQUEST and is_coordinator(context.gateway, context.client):
+def _answer_node(context: Context) -> Result | None:
+    """Carry out the request of another node, or return None if it runs like a client's statement."""
+    match context.request:
+        case Call(data):
             from ..gateway.participants.requests import answer  # Late: few databases are groups.
 
-            return answer(context.gateway, context.connections, request)
-        case [bytes() as request] if sql == HANDOVER and context.client.node:
+            return answer(context.gateway, context.connections, data)
+        case Handover(data):
             from ..cluster.distributed.handover import take_over
 
-            return take_over(context, request)
-    return None
+            return take_over(context, data)
+        case DataVersion():
+            return data_version(context)
+        case request:
+            return None if request.parameters else fragments.run_fragment(context, request.sql)

@@ -1,9 +1,11 @@
-"""A session's plans for the point statements and BEGINs that it repeats, by their exact text.
+"""A session caches plans for the short statements that it repeats, by their exact text.
 
 `pipeline.py` finds out, for each statement anew, what it is, where it runs, and whether it may. That takes longer than
-a point statement itself. A cached plan records the outcome together with all that it depends on.
-Promises: `try_run` does what `pipeline.py` would, or nothing. It never waits, raises, commits or calls DuckDB, so all
-errors are handled in one place, there.
+a point statement itself. A cached plan records the outcome together with all that it depends on. It does what the
+pipeline would, or declines without an effect. It has one or both of two forms, and an event loop can run either:
+
+- A function that never waits, raises or calls DuckDB.
+- A task (`engine/tasks.py`) that may wait for a key's lock, for its commit or for a replication group.
 """
 
 from __future__ import annotations
@@ -13,22 +15,33 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from .. import interruption, node_requests
 from ..cache import BoundedCache
-from ..commands.transactions import try_begin
+from ..commands import transactions
 from ..errors import Error
+from ..executor.layout_changes import MovedError
+from ..executor.remote.failover_wait import is_refusal
+from ..executor.remote.session import primary_changed
 from ..executor.used_tables import reach_of
+from ..gateway.results.result import Result
 from ..lazy import dataclass
+from ..monitoring.recorder import recording
 from ..parser.statement import Statement
+from ..parser.transaction import Commit
+from ..tasks import BLOCKING, Task
 from ..types import Column, Parameters
+from .transaction_scope import abort_for
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
     from ..executor.context import Context
-    from ..gateway.results.result import Result
     from ..parser.search_path import SearchPath
 
 _CAPACITY = 128
 _LONGEST_TEXT = 4096
+_REPEATED = frozenset({"40001", "25P02", "57P03"})
+"""A failover or a restart of DuckDB ends an autocommit write with these, and the pipeline then finds where it can
+run."""
 
 
 class Epoch(NamedTuple):
@@ -41,21 +54,25 @@ class Epoch(NamedTuple):
     role: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class CachedPlan:
-    """shown: the text for monitoring. run: takes the parameters followed by `literals`, and gives None to decline.
+    """shown: the text for monitoring. run, task: take the parameters followed by `literals`, and give None to decline.
 
-    columns: of the result. is_exact: whether Arrow made of the result's values is that of DuckDB.
+    columns: of the result. is_exact: whether Arrow made of the result's values is that of DuckDB. is_routed: whether a
+    group runs it, so that this node need not be the primary.
     """
 
     epoch: Epoch
+    sql: str
     shown: str
-    run: Callable[[list[Any]], Result | None]
+    run: Callable[[list[Any]], Result | None] | None = None
+    task: Callable[[list[Any]], Task[Result | None]] | None = None
     parameter_count: int = 0
     literals: Sequence[Any] = ()
     is_query: bool = False
     columns: Sequence[Column] = ()
     is_exact: bool = True
+    is_routed: bool = False
 
 
 class CachedPlans:
@@ -77,25 +94,48 @@ class CachedPlans:
             self._context.client.role,
         )
 
-    def learn(self, sql: str, shown: str, before: Epoch, *, has_parameters: bool) -> None:
-        """The session has just run a point statement or BEGIN, in DuckDB's SQL. before: the epoch when it began."""
-        known, catalog = self._plans.get(sql), before.catalog
-        if self._context.execution.has_policies or (known is not None and self._is_current(known.epoch)):
+    def learn(self, sql: str, shown: str, before: Epoch, parameters: Parameters, result: Result) -> None:
+        """Plan a text in DuckDB's SQL that has just run, if it qualifies. before: the epoch when it began."""
+        context, execution = self._context, self._context.execution
+        may_be_routed = execution.was_known and bool(parameters) and context.group_sessions is not None
+        if not (execution.is_point or may_be_routed or result.tag in ("BEGIN", "COMMIT")):
             return
-        is_settled = not (
-            catalog.uncommitted
-            or catalog.pending
-            or catalog.standby
-            or catalog.resharding.closed
-            or any(one.outdated for one in catalog.subscriptions)
-        )
-        if len(sql) <= _LONGEST_TEXT and is_settled and self._is_current(before):
+        known = self._plans.get(sql)
+        if execution.has_policies or (known is not None and self._is_current(known.epoch)):
+            return
+        if len(sql) <= _LONGEST_TEXT and _is_settled(before.catalog) and self._is_current(before):
             with suppress(Error):
-                if (plan := self._plan(sql, shown, before, has_parameters=has_parameters)) is not None:
+                if (plan := _plan(context, before, sql, shown, parameters, result)) is not None:
                     self._plans[sql] = plan
 
-    def try_run(self, plan: CachedPlan, parameters: Parameters) -> Result | None:
-        """The result; None if the statement has to be dispatched."""
+    def for_request(self, request: node_requests.Request) -> CachedPlan | None:
+        """Return the plan for a request of another node, if it has one."""
+        context, sql = self._context, request.sql
+        if (plan := self._plans.get(sql)) is not None or context.gateway.groups is not None:
+            return None if request.hints else plan
+        if type(request) is node_requests.Execute or not _is_settled((epoch := self.epoch()).catalog):
+            return None
+        match request:
+            case node_requests.Prepare(name) if (
+                context.connections.transactions.is_in_memory and not context.has_named
+            ):
+                return CachedPlan(epoch, sql, sql, task=lambda _: transactions.prepare(context, name))
+            case node_requests.EndPrepared(name, commits):
+                return CachedPlan(
+                    epoch, sql, sql, task=lambda _: transactions.end_prepared(context, name, commits=commits)
+                )
+            case node_requests.Validate():
+                return CachedPlan(
+                    epoch, sql, sql, lambda _: transactions.release_commits(context), is_query=True
+                )
+            case node_requests.DataVersion():
+                return CachedPlan(
+                    epoch, sql, sql, lambda _: transactions.data_version(context), is_query=True
+                )
+        return None
+
+    def arguments(self, plan: CachedPlan, parameters: Parameters) -> list[Any] | None:
+        """Return what a plan is called with, or None if the statement has to be dispatched now."""
         context, given = self._context, parameters or ()
         if (
             type(given) not in (list, tuple)
@@ -107,13 +147,40 @@ class CachedPlans:
             if not context.at_primary.is_idle or context.at_primary.has_lost_locks:
                 return None
             is_lone_query = plan.is_query and context.connections.transactions.current is None
-            if not (is_lone_query or cluster.is_primary) or (
-                plan.is_query and not context.reads.is_met(cluster)
+            if not plan.is_routed and (
+                not (is_lone_query or cluster.is_primary)
+                or (plan.is_query and not context.reads.is_met(cluster))
             ):
                 return None
         if plan.is_query and (cache := context.gateway.result_cache) is not None and cache.size_bytes:
             return None
-        return plan.run([*given, *plan.literals])
+        return [*given, *plan.literals]
+
+    def guard(self, plan: CachedPlan, task: Task[Result | None]) -> Task[Result | None]:
+        """Run a plan's task, and handle its errors as the pipeline would. They are raised in a thread."""
+        context, sessions = self._context, self._context.group_sessions
+        is_alone = context.connections.transactions.current is None
+        is_local = not plan.is_routed and not (sessions is not None and sessions.begun)
+        try:
+            if context.gateway.monitor.traces is None:
+                result = yield from task
+            else:
+                with recording(context.execution):
+                    result = yield from task
+            if result is None:
+                interruption.check()
+            return result
+        except MovedError:
+            return None
+        except Error as error:
+            if is_alone and is_local and error.is_undone and error.sqlstate in _REPEATED:
+                return None
+            yield BLOCKING
+            failure = primary_changed() if is_local and is_refusal(error) else error
+            raise abort_for(context, Statement(plan.sql), failure) or failure from None
+        except BaseException as error:
+            abort_for(context, Statement(plan.sql), error)
+            raise
 
     def _is_current(self, epoch: Epoch) -> bool:
         """Whether it is the present one, and the session has nothing of its own that `pipeline.py` looks after."""
@@ -125,34 +192,82 @@ class CachedPlans:
             and gateway.settings_version == epoch.settings_version
             and context.catalog_version in (None, epoch.catalog.version)
             and context.client.role == epoch.role
-            and context.security.local_in in (None, context.connections.transactions.explicit)
+            and context.security.local_in in (None, context.connections.transactions.current)
             and context.switches is None
-            and context.group_sessions is None
+            and (context.group_sessions is None or not context.group_sessions.holds_snapshot)
             and context.noted_in is None
             and not (context.kept or context.temporaries or context.on_commit or context.has_own_state)
             and not context.client.is_reader
         )
 
-    def _plan(self, sql: str, shown: str, epoch: Epoch, *, has_parameters: bool) -> CachedPlan | None:
-        context = self._context
-        if not context.execution.is_point:
-            statement = Statement(sql)
-            return CachedPlan(epoch, shown, lambda _: try_begin(context, statement))
-        from ..executor.dml.point.execution import find_point, try_point  # Late: it needs sqlglot.
 
-        point, literals = find_point(context, sql) or (None, ())
-        if point is None or (literals and not has_parameters):  # The next text will have other literals.
-            return None
-        uses = reach_of(context.gateway, point.table.table.key).uses
-        run = partial(try_point, context, epoch.catalog, point, uses, sql)
-        is_query = point.verb == "SELECT"
-        return CachedPlan(
-            epoch,
-            shown,
-            run,
-            point.parameter_count,
-            literals,
-            is_query,
-            point.columns,
-            point.has_plain_output,
-        )
+def _is_settled(catalog: Catalog) -> bool:
+    return not (
+        catalog.uncommitted
+        or catalog.pending
+        or catalog.standby
+        or catalog.resharding.closed
+        or any(one.outdated for one in catalog.subscriptions)
+    )
+
+
+def _plan(
+    context: Context, epoch: Epoch, sql: str, shown: str, parameters: Parameters, result: Result
+) -> CachedPlan | None:
+    if context.execution.is_point and result.tag != "COMMIT":
+        return _point_plan(context, epoch, sql, shown, has_parameters=bool(parameters))
+    statement, make = Statement(sql), partial(CachedPlan, epoch, sql, shown)
+    if result.tag == "BEGIN":
+        return make(lambda _: transactions.try_begin(context, statement))
+    if result.tag == "COMMIT":
+        return make(task=lambda _: _commit(context)) if statement.control == Commit(chain=False) else None
+    from ..cluster.distributed.routed_plans import routed_plan  # Late: few databases have groups.
+
+    if (task := routed_plan(context, epoch.catalog, statement, result.columns)) is None:
+        return None
+    is_query = bool(result.columns)
+    return make(
+        task=task,
+        parameter_count=len(parameters or ()),
+        is_query=is_query,
+        columns=result.columns,
+        is_exact=not is_query,
+        is_routed=True,
+    )
+
+
+def _point_plan(
+    context: Context, epoch: Epoch, sql: str, shown: str, *, has_parameters: bool
+) -> CachedPlan | None:
+    from ..executor.dml.point.execution import find_point, try_point, write_task  # Late: it needs sqlglot.
+
+    point, literals = find_point(context, sql) or (None, ())
+    if point is None or (literals and not has_parameters):  # The next text will have other literals.
+        return None
+    bound = context, epoch.catalog, point, reach_of(context.gateway, point.table.table.key).uses, sql
+    is_query = point.verb == "SELECT"
+    return CachedPlan(
+        epoch,
+        sql,
+        shown,
+        partial(try_point, *bound),
+        None if is_query else partial(write_task, *bound),
+        point.parameter_count,
+        literals,
+        is_query,
+        point.columns,
+        point.has_plain_output,
+    )
+
+
+def _commit(context: Context) -> Task[Result | None]:
+    own, sessions = context.connections.transactions, context.group_sessions
+    if not own.is_in_memory or context.has_named:
+        return None
+    if sessions is not None and sessions.begun:
+        from ..cluster.distributed.transactions.transaction_control import commit  # Late: few have groups.
+
+        yield from commit(context, sessions, own.open())
+    else:
+        yield from own.commit_task()
+    return Result((), "COMMIT")

@@ -11,8 +11,8 @@ from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
 from ..executor.settings import dependencies, paths
-from ..gateway.participants.markers import HAS_WAITERS
 from ..gateway.results.result import Result
+from ..node_requests import HasWaiters
 from ..parser.classify import StatementKind
 from ..parser.enums import parse_alter_type
 from ..parser.locking import may_lock_rows
@@ -31,7 +31,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
         if has_locking_subquery(statement):
             return run_locking_subquery(context, statement, parameters)
     if context.client.node:
-        if statement.written == HAS_WAITERS:
+        if isinstance(context.request, HasWaiters):
             waits = context.gateway.transactions.locks.has_waiters
             return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
         statement = fragments.recognized(context, statement)

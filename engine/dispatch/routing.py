@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..errors import OperationalError, ProgrammingError
+from ..errors import OperationalError, ProgrammingError, Reason
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
 from ..executor.remote.read_consistency import catch_up
@@ -20,10 +20,6 @@ from ..types import Parameters
 
 if TYPE_CHECKING:
     from ..gateway.services.cluster import Cluster
-
-
-_GONE_TO_GROUPS = "a table of the statement is over groups by now"
-"""Other nodes recognize this message."""
 
 
 def route(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -64,7 +60,12 @@ def check_is_local(context: Context, statement: Statement) -> None:
     Its transaction would have two sessions in each of them, and neither would see what the other has written.
     """
     if statement.kind is not StatementKind.TRANSACTION and _is_for_groups(context, statement):
-        raise OperationalError(_GONE_TO_GROUPS, sqlstate="55000", hint="Retry the statement.", retryable=True)
+        raise OperationalError(
+            "a table of the statement is over groups by now",
+            sqlstate="55000",
+            hint="Retry the statement.",
+            retryable=True,
+        ).because(Reason.NOW_DISTRIBUTED)
 
 
 def _route_in_cluster(
@@ -81,7 +82,7 @@ def _route_in_cluster(
             hand_over_for(context, cluster, statement)
         return forwarding.run(context, cluster, statement, parameters, proceed)
     except OperationalError as error:
-        if error.message != _GONE_TO_GROUPS or HANDED_IN in statement.written:
+        if error.reason_code is not Reason.NOW_DISTRIBUTED or HANDED_IN in statement.written:
             raise
         context.at_primary.forget_definitions()
         catch_up(context)

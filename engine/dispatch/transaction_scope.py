@@ -36,14 +36,19 @@ def join_transaction(
     except layout_changes.MovedError:
         raise
     except BaseException as error:
-        _abort(context, error)
-        if (clearer := _explain(context, statement, error)) is not None:
+        if (clearer := abort_for(context, statement, error)) is not None:
             raise clearer from None
         raise
     transaction = own.explicit
     if result.streaming and transaction is not None:
         result.on_error = lambda error: _abort(context, error) if own.explicit is transaction else None
     return result
+
+
+def abort_for(context: Context, statement: Statement, error: BaseException) -> Error | None:
+    """Abort the open transaction, since a statement has failed. Return a clearer error if there is one."""
+    _abort(context, error)
+    return _explain(context, statement, error)
 
 
 def _take_group_snapshot(context: Context, statement: Statement) -> None:

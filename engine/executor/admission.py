@@ -74,16 +74,12 @@ def admit(context: Context, statement: Statement) -> None:
 
     Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
     """
-    sql, gateway = statement.written, context.gateway
+    gateway = context.gateway
     if not context.may_queue or statement.verb == "EXECUTE":
         return
     context.may_queue = False
-    if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
-        return
-    catalog, shape = gateway.catalog, hash((gateway.name, _shape(sql)))
-    known, key = gateway.shared(_spreads), (catalog.version, shape)
-    if (spread := known.get(key)) is None:
-        spread = known[key] = _spread(context, statement)
+    catalog = gateway.catalog
+    shape, spread = _classify(context, statement)
     if not spread or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()
@@ -92,6 +88,23 @@ def admit(context: Context, statement: Statement) -> None:
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
     if gateway.catalog.version != catalog.version:
         raise MovedError  # Its tables or privileges may have changed while it waited.
+
+
+def is_scan(context: Context, statement: Statement) -> bool:
+    """Return whether a statement of the session needs a slot."""
+    return _classify(context, statement)[1] > 0
+
+
+def _classify(context: Context, statement: Statement) -> tuple[int, int]:
+    """Return the hash of a statement's shape, and its `_spread`."""
+    sql, gateway = statement.written, context.gateway
+    if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
+        return 0, 0
+    shape = hash((gateway.name, _shape(sql)))
+    known, key = gateway.shared(_spreads), (gateway.catalog.version, shape)
+    if (spread := known.get(key)) is None:
+        spread = known[key] = _spread(context, statement)
+    return shape, spread
 
 
 def _shape(sql: str) -> str:

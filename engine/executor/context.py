@@ -17,6 +17,7 @@ from ..gateway.connections.transaction_limits import TransactionLimits
 from ..gateway.gateway import Gateway
 from ..gateway.services.sessions import Client
 from ..monitoring.execution import Execution
+from ..node_requests import Execute, Hint, Request
 from ..parser.dialect import Dialect
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
@@ -93,6 +94,8 @@ class Context:
     _names: CatalogNames | None = None
     rerun_for_arrow: tuple[int, ...] = ()
     """The hashes of the latest queries that had to run again for Arrow. A routed one starts as Arrow next time."""
+    request: Request = Execute("")
+    """This is what another node has asked for, while the pipeline runs it."""
     may_queue = False
     """The session sets this until its statement has passed admission control (`admission.py`)."""
     is_secured = False
@@ -239,6 +242,10 @@ class Context:
     def plans(self) -> PlanCache:
         """The plan cache that the sessions share."""
         return self._plans()
+
+    def hints_for(self, sql: str) -> Hint:
+        """Return what a coordinator has said about exactly this text."""
+        return self.request.hints if sql == self.request.sql else Hint.NONE
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:
         """Run another statement of the session, as a part of the one that runs. Raises errors.Error."""

@@ -7,7 +7,7 @@ Leaves to others: who relies on it, and why (`remote/stale_plans.py`).
 
 from __future__ import annotations
 
-from ..errors import Error, SerializationError
+from ..errors import Reason, SerializationError
 from ..parser.statement import Statement
 from .context import Context
 from .layout_changes import ABOUT_ROWS
@@ -15,9 +15,6 @@ from .layout_changes import ABOUT_ROWS
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
 """What replicas get in its place, which may be behind in all but where the rows are."""
-
-_CHANGED = "definitions have changed"
-_VERSION = "The version of the catalog is "
 
 
 def check(context: Context, statement: Statement) -> None:
@@ -35,9 +32,8 @@ def check(context: Context, statement: Statement) -> None:
         ("BEGIN", "HOLD")
     )
     if begins or statement.kind in ABOUT_ROWS:
-        raise SerializationError(_CHANGED, detail=f"{_VERSION}{version}", hint="Retry the statement.")
-
-
-def version_told(error: Error) -> int | None:
-    """The version that the catalog has, if `check` has raised the error."""
-    return int((error.detail or "").removeprefix(_VERSION)) if error.message == _CHANGED else None
+        raise SerializationError(
+            "definitions have changed",
+            detail=f"The version of the catalog is {version}",
+            hint="Retry the statement.",
+        ).because(Reason.CATALOG_CHANGED, version)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
-from ..gateway.participants.markers import REQUEST
+from ..node_requests import Call
 from ..parser.classify import DML, ROW_WRITES, StatementKind
 from ..retry import attempts
 from ..storage.rows import HANDED_IN
@@ -133,7 +133,7 @@ def _used(context: Context, statement: Statement, catalog: Catalog, tables: list
         return []
     if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
         return tables
-    if statement.written == REQUEST:  # Its table is named in a parameter.
+    if isinstance(context.request, Call):  # Its text does not name its table.
         return tables
     if statement.kind in DML:  # Keys have it look at other tables, and change them.
         return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]

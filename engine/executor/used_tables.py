@@ -17,8 +17,9 @@ from ..catalog.uncommitted import Key
 from ..gateway.connections.reach import reached, sayer
 from ..gateway.connections.table_locks import Uses
 from ..gateway.home import HOME
-from ..gateway.participants.markers import BOUND, MOVED_ROWS, NUMBERED, PLANNED
+from ..gateway.participants.markers import NUMBERED
 from ..lazy import dataclass, regex
+from ..node_requests import Hint
 from ..parser.classify import DML, StatementKind
 from ..parser.locking import LockTable
 from ..parser.mentions import references_in
@@ -108,7 +109,7 @@ def lock_queried(context: Context, sql: str) -> None:
 def uses_of(context: Context, statement: Statement) -> Uses:
     """Return what a statement may use. Raises errors.Error."""
     text = statement.text
-    if statement.kind is StatementKind.QUERY and text.startswith(f"SELECT{PLANNED}"):
+    if statement.kind is StatementKind.QUERY and Hint.PLANNED in context.request.hints:
         return read_by(context, text)
     # A target that does not exist is locked too: DDL might create it before the statement is planned.
     targets = [name for name in targets_of(statement) if not _is_temporary(context, name)]
@@ -125,7 +126,9 @@ def read_by(context: Context, sql: str) -> Uses:
     if NUMBERED in sql or context.gateway.has_foreign_functions:
         # Neither the argument of that function nor the views of attached databases are known here by name.
         return _union([_named(objects, sql, own), _in_text(context, objects, sql)])
-    if sql.startswith((f"SELECT{PLANNED}{BOUND}", MOVED_ROWS)):  # Such a text is too long to be lexed.
+    if context.request.hints and context.hints_for(sql) & (
+        Hint.BOUND | Hint.MOVED_ROWS
+    ):  # Such a text is too long to be lexed.
         names = (pair for pair in _QUALIFIED.findall(sql) if pair[0])
         keys = {(_unquoted(schema), _unquoted(name)) for schema, name in names}
         return Uses(keys & objects.tables.keys())

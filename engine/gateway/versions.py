@@ -9,6 +9,7 @@ in between. Safe for threads.
 
 from __future__ import annotations
 
+import os
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -29,6 +30,7 @@ class ShardVersions:
         self._writers: Counter[int] = Counter()
         self._total = 0
         self._of_all = 0
+        self._nonce = os.urandom(8).hex()
         self._told = _Told()
         self._lock = threading.Lock()
 
@@ -36,6 +38,12 @@ class ShardVersions:
     def total(self) -> int:
         """How many changes have ended."""
         return self._total
+
+    @property
+    def token(self) -> str | None:
+        """No other state of any database has this text. It is None while a shard is being changed."""
+        with self._lock:
+            return None if any(self._writers.values()) else f"{self._nonce}.{self._total}"
 
     @property
     def is_changing(self) -> bool:

@@ -108,6 +108,16 @@ class Prepared:
     session_state: tuple[object, ...] = ()
     """What else the translation depends on."""
 
+    def located(self, error: Error) -> Error:
+        """Returns an error of its translation as the client should see it."""
+        if self.translation is not None:
+            self.translation.relocate(error)
+        if self.resolution is not None:
+            self.resolution.relocate(error)
+        if self.written is not None:
+            return self.written.told(error)
+        return named(error) if self.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN) else error
+
     def is_current(self, state: PostgresClient) -> bool:
         """Returns whether translating it again would give the same result, apart from the search path."""
         if self.catalog is None:
@@ -293,15 +303,9 @@ class Preparer(Generic[_P]):
         try:
             return self._run_translated(prepared, values)
         except Error as error:
-            if prepared.translation is not None:
-                prepared.translation.relocate(error)
-            if prepared.resolution is not None:
-                prepared.resolution.relocate(error)
-            if prepared.written is not None:
-                raise prepared.written.told(error) from None
-            if prepared.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN):
-                raise named(error) from None
-            raise
+            if (told := prepared.located(error)) is error:
+                raise
+            raise told from None
 
     def _run_translated(self, prepared: _P, values: list[Any] | None) -> Result:
         own = prepared.own

@@ -27,6 +27,12 @@ class Acknowledging:
         """Whether a commit need only be durable on the primary that has changed tables of these modes."""
         return all(mode is ReplicationMode.ASYNC for mode, _ in self._read(modes))
 
+    def is_met_by(self, replicas: int, modes: Collection[str]) -> bool:
+        """Return whether any so many replicas are enough for these modes."""
+        return all(
+            mode is not ReplicationMode.SYNC and asked <= replicas for mode, asked in self._read(modes)
+        )
+
     def has_enough(self, index: int, matches: Mapping[int, int], modes: Collection[str]) -> bool:
         """Whether it may be acknowledged. matches: up to which index each of the other nodes has the log."""
         there = [match for number, match in matches.items() if self.is_there(number)]

@@ -27,6 +27,7 @@ from ..consensus.raft.messages import Entry, EntryKind, Snapshot
 from ..consensus.raft.state import Reason, Refused, Settings
 from ..errors import Error, InternalError, OperationalError
 from ..storage.log_clock import LogClock
+from ..tasks import Wake
 from .acknowledging import Acknowledging
 from .barriers import Barriers
 from .failures import BaseBackupNeededError, not_primary
@@ -186,6 +187,23 @@ class Journal:
         with self._guard:
             self._tickets[index].may_be_early = True
 
+    def would_block(self, size_bytes: int) -> bool:
+        """Return whether `append` might have to wait for earlier records to be committed."""
+        return self._loading.locked() or self.driver.uncommitted_bytes() + size_bytes > _UNDER_WAY_BYTES
+
+    def when_decided(self, index: int, wake: Wake) -> None:
+        """Have a callback called when the outcome of a record is known, or at once if `wait` does not need that."""
+        ticket = self._tickets[index]
+        if ticket.may_be_early:
+            wake()
+        else:
+            ticket.told.subscribe(wake)
+
+    def may_apply(self, index: int) -> bool:
+        """Return whether `wait` would succeed at once."""
+        with self._guard:
+            return bool(self._tickets[index].committed) and self._is_behind_no_mark(index)
+
     def wait(self, index: int) -> None:
         """Return when the record at an index is committed, and all MARKs before it were looked at: what they see must
         not have it.
@@ -200,14 +218,14 @@ class Journal:
                 def is_shown() -> bool:
                     return self._durable >= index and self._is_behind_no_mark(index)
 
-                self._progress.wait_for(lambda: ticket.told.is_set() or is_shown(), OUTCOME_S)
-                if not ticket.told.is_set() and is_shown():
+                self._progress.wait_for(lambda: ticket.told.is_set or is_shown(), OUTCOME_S)
+                if not ticket.told.is_set and is_shown():
                     ticket.is_early = True
                     self._applying[index] = index
                     return
         ticket.told.wait(OUTCOME_S)
         with self._guard:
-            if not ticket.told.is_set():
+            if not ticket.told.is_set:
                 self._give_up(index)
             has_its_turn = ticket.change is None or self._may_be_shown(ticket, ticket.change)
             del self._tickets[index]
@@ -241,6 +259,13 @@ class Journal:
             self._leave(change)
             return False
         return True
+
+    def is_acknowledged(self, index: int, modes: Collection[str]) -> bool:
+        """Return whether the quorum that has committed a record is all that these modes ask for."""
+        status = self.driver.status()
+        replicas = len(status.membership.voters) // 2
+        is_alone = status.leads and not status.matches
+        return index <= self._delivered and (is_alone or self.acknowledging.is_met_by(replicas, modes))
 
     def acknowledge(self, index: int, modes: Collection[str] = ()) -> None:
         """Return when as many replicas have what is committed up to an index as these modes ask for.
@@ -522,7 +547,7 @@ class Journal:
             self._catalogs.add(entry.index)
         found = tuple((data, before) for _, data, before in earlier)
         change = Change(entry.index, begins_at, entry.data, parts, found)
-        if ticket is None or ticket.term != entry.term or ticket.told.is_set():
+        if ticket is None or ticket.term != entry.term or ticket.told.is_set:
             self._todo.append(change)
             if kind is not Kind.COMMIT:  # A query waits for a MARK, and DDL should show everywhere soon.
                 self.pacing.hurry()
@@ -544,7 +569,7 @@ class Journal:
         self._given_up_to = 0
         self._stir()
         for ticket in self._tickets.values():
-            if ticket.term < term and not ticket.told.is_set():
+            if ticket.term < term and not ticket.told.is_set:
                 self._has_diverged = self._has_diverged or ticket.is_early
                 ticket.tell(committed=False)
 

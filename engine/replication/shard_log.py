@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ..storage.directory import check_checkpoint_space
 from ..storage.log import Entry, EntryKind
+from ..tasks import BLOCKING, Task, Wake
 from .journal import Journal
 from .records import Kind, Record
 
@@ -41,6 +42,18 @@ class ClusterLog:
             self.shards[number].note(index, len(encoded))
         return index
 
+    def would_block(self, size_bytes: int) -> bool:
+        """As `Wal.would_block`."""
+        return self.journal.would_block(size_bytes)
+
+    def when_durable(self, sequence: int, wake: Wake) -> None:
+        """As `Wal.when_durable`."""
+        self.journal.when_decided(sequence, wake)
+
+    def is_durable(self, sequence: int) -> bool:
+        """As `Wal.is_durable`."""
+        return self.journal.may_apply(sequence)
+
     def wait(self, sequence: int) -> None:
         """As `Wal.wait`."""
         self.journal.wait(sequence)
@@ -49,9 +62,11 @@ class ClusterLog:
         """What a sequence says can be seen on all its shards."""
         self.journal.applied(sequence)
 
-    def acknowledge(self, sequence: int, modes: Collection[str]) -> None:
+    def acknowledge(self, sequence: int, modes: Collection[str]) -> Task[None]:
         """Return when as many nodes have what is committed up to a sequence as these modes ask for."""
-        self.journal.acknowledge(sequence, modes)
+        if not self.journal.is_acknowledged(sequence, modes):
+            yield BLOCKING
+            self.journal.acknowledge(sequence, modes)
 
 
 class ShardPart:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import threading
 from dataclasses import field
 
 from ..lazy import dataclass
+from ..tasks import Signal
 from .records import Change
 
 
@@ -24,7 +24,7 @@ class Ticket:
     is_overtaken: bool = False
     may_be_early: bool = False
     is_early: bool = False
-    told: threading.Event = field(default_factory=threading.Event)
+    told: Signal = field(default_factory=Signal)
 
     def tell(self, *, committed: bool) -> None:
         """It is known what became of the record."""

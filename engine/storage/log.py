@@ -44,6 +44,8 @@ __all__ = ["Entry", "EntryKind", "SegmentedLog"]
 
 SEGMENT_BYTES = 64 << 20
 _PREALLOCATED_BYTES = 1 << 20
+_SLACK_BYTES = 1024
+"""Callers of `would_block` do not know the exact size of an entry."""
 _WRITTEN_EARLY_BYTES = 1 << 20
 
 Sync = Callable[[int], None]
@@ -151,6 +153,18 @@ class SegmentedLog:
         with self._lock:
             return sum(segment.end for segment in self._segments)
 
+    def would_block(self, body_bytes: int) -> bool:
+        """Return whether `append` is likely to wait for the disk. This takes no lock."""
+        return (
+            body_bytes >= _WRITTEN_EARLY_BYTES
+            or self._lock.locked()
+            or self._is_full(body_bytes + _SLACK_BYTES)
+        )
+
+    def is_durable(self, sequence: int) -> bool:
+        """Return whether an entry is durable. This takes no lock."""
+        return sequence <= self._durable
+
     def append(self, kind: EntryKind, transaction: str, body: bytes | Sequence[Buffer], term: int = 0) -> int:
         """Hand an entry to the operating system; it is not durable before `sync`. Returns its sequence.
 
@@ -188,6 +202,8 @@ class SegmentedLog:
 
         Raises LogFailedError, now and ever after, once it could not be done; the outcome is then not known.
         """
+        if self.is_durable(up_to):
+            return
         with self._lock:
             invariant(up_to <= self._segments[-1].last_sequence, "only what was appended is made durable")
             while self._durable < up_to:

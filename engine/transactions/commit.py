@@ -1,7 +1,8 @@
 """The commit of a transaction, on one shard or several, embedded or in a cluster.
 
 Each session appends its own WAL record, waits for the earlier commits of its shards, waits until the record is durable,
-and applies it. Records appended during one fsync or quorum wait share the next one.
+and applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task
+(`engine/tasks.py`), so one that has only write sets needs no thread.
 Promises: a transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order.
 A paused shard delays only the commits that write to it. A commit that is durable succeeds: if DuckDB fails to apply it,
 the supervisor has it replayed before anything is read.
@@ -14,11 +15,13 @@ import itertools
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from .. import crashpoints
 from ..errors import Error, OperationalError
 from ..storage.memory_budget import MemoryBudget
+from ..tasks import BLOCKING, Signal, Task
 from .gate import CommitGate
 from .supervisor import Supervisor
 
@@ -37,8 +40,8 @@ class ShardMutex:
     def __init__(self, admission: threading.Condition) -> None:
         self.is_held = False
         self.admits_write_sets = False
-        self.last_commit = threading.Lock()
-        """Locked until the shard's most recently logged commit has ended."""
+        self.last_commit = Signal(is_set=True)
+        """It is set when the shard's most recently logged commit has ended."""
         self._admission = admission
 
     def __enter__(self) -> None:
@@ -46,8 +49,7 @@ class ShardMutex:
             self._admission.wait_for(lambda: not self.is_held)
             self.is_held = True
         try:
-            with self.last_commit:
-                pass
+            self.last_commit.wait()
         except BaseException:
             self.__exit__()
             raise
@@ -63,8 +65,7 @@ class ShardMutex:
         finally:
             with self._admission:
                 self.admits_write_sets = False
-            with self.last_commit:
-                pass
+            self.last_commit.wait()
 
     def excludes(self, writer: ShardWriter) -> bool:
         """Whether a commit has to wait before it is logged."""
@@ -86,52 +87,70 @@ class CommitPipeline:
         self._supervisor = supervisor
         self._memory = memory
         self._applying = applying
-        self._admission = threading.Condition(threading.Lock())
+        self._admitting = threading.Lock()
+        self._admission = threading.Condition(self._admitting)
         self._sequences = itertools.count(1)
 
     def new_mutex(self) -> ShardMutex:
         """The mutex for a new shard."""
         return ShardMutex(self._admission)
 
-    def commit(self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
+    def commit(self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter]) -> Task[None]:
         """Make the writes durable and visible. wal: None in memory. Raises errors.Error."""
         transaction.enter("commit" if len(writers) == 1 else "decide")
         for writer in writers:
             if not writer.rows:
+                yield BLOCKING
                 writer.store.memtable.flush()  # Before logging, a failure only aborts the transaction.
                 writer.verify()
         operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
+        if self._admitting.locked() or (
+            wal is not None and wal.would_block(sum(map(len, operations.values())))
+        ):
+            yield BLOCKING
         mutexes = [writer.store.mutex for writer in writers]
-        may_be_logged = False
-        with (in_progress := threading.Lock()):
-            try:
-                with self._admission:
-                    self._admit(transaction, writers)
-                    may_be_logged = True
-                    if wal is None:
-                        sequence = next(self._sequences)
-                    else:
-                        sequence = wal.append_commit(transaction.log_id, operations, transaction.modes)
-                    earlier = [mutex.last_commit for mutex in mutexes]
-                    for mutex in mutexes:
-                        mutex.last_commit = in_progress
-                crashpoints.reach("decision-appended")
-                interrupt = _wait_for(earlier)
-                self._finish(wal, transaction, writers, sequence)
-            except BaseException as error:
-                if may_be_logged and not isinstance(error, Error):  # No later record may overtake this one.
-                    self._abandon(wal, writers, OperationalError("a commit was interrupted"))
-                raise
+        may_be_logged, waits, ended = False, False, Signal()
+        try:
+            while True:
+                with self._admitting:
+                    if may_be_logged := self._admit(transaction, writers, waits):
+                        if wal is None:
+                            sequence = next(self._sequences)
+                        else:
+                            sequence = wal.append_commit(transaction.log_id, operations, transaction.modes)
+                        earlier = [mutex.last_commit for mutex in mutexes]
+                        for mutex in mutexes:
+                            mutex.last_commit = ended
+                        break
+                yield BLOCKING
+                waits = True
+            crashpoints.reach("decision-appended")
+            if wal is not None:
+                yield partial(wal.when_durable, sequence)
+            interrupt = yield from _wait_for(earlier)
+            if self._gate.delays_commits or (wal is not None and not wal.is_durable(sequence)):
+                yield BLOCKING
+            self._finish(wal, transaction, writers, sequence)
+        except BaseException as error:
+            if may_be_logged and not isinstance(error, Error):  # No later record may overtake this one.
+                self._abandon(wal, writers, OperationalError("a commit was interrupted"))
+            raise
+        finally:
+            ended.set()
         crashpoints.reach("acknowledged")
         if interrupt is not None:
             raise interrupt
 
-    def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
+    def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter], waits: bool) -> bool:
+        """Return whether a commit may be logged now. Raises errors.Error if it never may."""
         while any(writer.store.mutex.excludes(writer) for writer in writers):
+            if not waits:
+                return False
             self._admission.wait()
         self._supervisor.check(transaction.generation)
         for writer in writers:
             writer.store.check()
+        return True
 
     def _finish(
         self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter], sequence: int
@@ -168,14 +187,14 @@ class CommitPipeline:
         self._supervisor.report(error)
 
 
-def _wait_for(commits: Iterable[threading.Lock]) -> KeyboardInterrupt | None:
+def _wait_for(commits: Iterable[Signal]) -> Task[KeyboardInterrupt | None]:
     """Wait until these have ended. An interrupt is returned, because a logged commit has to finish."""
     interrupt = None
     for commit in commits:
-        while commit.locked():
+        while not commit.is_set:
             try:
-                with commit:
-                    break
+                yield from commit.ready()
+                commit.wait()
             except KeyboardInterrupt as error:
                 interrupt = error
     return interrupt

@@ -9,12 +9,16 @@ Leaves to others: the order in which databases are held, without which two reade
 
 from __future__ import annotations
 
+import math
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 
 from ..errors import LockTimeoutError
+from ..tasks import BLOCKING, Task
+
+_BUSY_S = 0.005
+"""This is about how long a snapshot of several groups takes."""
 
 
 class Hold:
@@ -26,26 +30,47 @@ class CommitHolds:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._changed = threading.Condition(threading.Lock())
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
+        self._committed_s = -math.inf
         self._held: dict[Hold, float] = {}
         """With the time at which each is over."""
         self._inside = 0
         self._waiting = 0
 
-    @contextmanager
-    def committing(self) -> Iterator[None]:
-        """While a commit becomes durable and visible. It waits before that while somebody holds."""
-        with self._changed:
-            if self._held:
-                self._wait()
-            self._inside += 1
+    def committing(self, commit: Task[None]) -> Task[None]:
+        """Run a commit as soon as nobody holds."""
+        if not self._enter(waits=False):
+            yield BLOCKING
+            self._enter(waits=True)
         try:
-            yield
+            yield from commit
         finally:
-            with self._changed:
+            with self._lock:
                 self._inside -= 1
+                self._committed_s = self._clock()
                 if self._held and not self._inside:
                     self._changed.notify_all()
+
+    def _enter(self, *, waits: bool) -> bool:
+        with self._lock:
+            if self._held:
+                if not waits and max(self._held.values()) > self._clock():
+                    return False
+                self._wait()
+            self._inside += 1
+            return True
+
+    def watch(self) -> Hold:
+        """Return a hold that delays no commit, and only tells whether one has begun.
+
+        Raises LockTimeoutError if commits are so frequent that one probably will.
+        """
+        with self._lock:
+            if self._inside or self._waiting or self._clock() < self._committed_s + _BUSY_S:
+                raise LockTimeoutError("could not take a snapshot without pausing commits")
+            self._held[held := Hold()] = -math.inf
+            return held
 
     def hold(self, duration_s: float) -> Hold:
         """Let no commit begin, and return when those are through that have begun.

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Protocol
 
 from ..storage.log import Entry, EntryKind
+from ..tasks import Task, Wake
 
 
 class CommitLog(Protocol):
@@ -51,6 +52,15 @@ class Wal(Protocol):
         operations: by shard. modes: the replication modes of the tables written.
         """
 
+    def would_block(self, size_bytes: int) -> bool:
+        """Return whether appending so much is likely to wait for a disk or another node."""
+
+    def when_durable(self, sequence: int, wake: Wake) -> None:
+        """Have a callback called when a commit is durable, or has failed to become so."""
+
+    def is_durable(self, sequence: int) -> bool:
+        """Return whether `wait` would succeed at once."""
+
     def wait(self, sequence: int) -> None:
         """Return when a commit is durable.
 
@@ -65,5 +75,5 @@ class Wal(Protocol):
 class ClusterLog(Wal, Protocol):
     """A WAL that other nodes replicate."""
 
-    def acknowledge(self, sequence: int, modes: Collection[str]) -> None:
+    def acknowledge(self, sequence: int, modes: Collection[str]) -> Task[None]:
         """Return when as many nodes have what is committed up to a sequence as these modes ask for."""

@@ -54,6 +54,11 @@ class CommitGate:
         """Whether no commit is being made visible now."""
         return self._open is not _Room.COMMITS or not self._inside
 
+    @property
+    def delays_commits(self) -> bool:
+        """Whether a commit would have to wait for snapshots now."""
+        return not self._may_enter(_Room.COMMITS, _Room.SNAPSHOTS)
+
     @contextmanager
     def committing(self) -> Iterator[int]:
         """While a commit makes its changes visible. Gives its number: later commits have greater ones."""

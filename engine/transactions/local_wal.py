@@ -19,8 +19,10 @@ from ..errors import CatalogFileError, Error, LogDamagedError
 from ..storage import shard
 from ..storage.directory import check_checkpoint_space, file_error, replace_file
 from ..storage.log import Entry, EntryKind, SegmentedLog, Sync
+from ..tasks import Wake
 from . import records
 from .failures import outcome_unknown
+from .wal_writer import WalWriter
 
 ALL_SHARDS = -2
 """The shard number in the headers of the WAL's segments."""
@@ -42,6 +44,7 @@ class LocalWal:
         except BaseException:
             self.log.close()
             raise
+        self._writer = WalWriter(self.log)
         self._parts: dict[int, LocalPart] = {}
         self._truncating = threading.Lock()
         self._lock = threading.Lock()
@@ -95,6 +98,18 @@ class LocalWal:
         """The shard's checkpoint will contain all its commits so far, and no later ones."""
         with self._lock:
             self._dirty_again.pop(number, None)
+
+    def would_block(self, size_bytes: int) -> bool:
+        """As `Wal.would_block`."""
+        return self.log.would_block(size_bytes)
+
+    def when_durable(self, sequence: int, wake: Wake) -> None:
+        """As `Wal.when_durable`."""
+        self._writer.request(sequence, wake)
+
+    def is_durable(self, sequence: int) -> bool:
+        """As `Wal.is_durable`."""
+        return self.log.is_durable(sequence)
 
     def wait(self, sequence: int) -> None:
         """As `Wal.wait`."""

@@ -129,9 +129,16 @@ class Memtable:
             self._active.extend(writes)
             self._sequence = sequence
 
+    @property
+    def is_flush_due(self) -> bool:
+        """Whether it has enough for a flush, which would not have to wait."""
+        return (
+            self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set()
+        )
+
     def flush_if_due(self) -> None:
         """Flush if there is enough and nobody else does. Whoever needs the rows in DuckDB learns of a failure."""
-        if self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set():
+        if self.is_flush_due:
             with suppress(Error, MemtablePinnedError):
                 self.flush(waits=False)
 

@@ -201,10 +201,14 @@ class PreparedTransactions:
             tuple(self._locks.held(one.id).items()),
         )
 
+    def has_tables(self, numbers: Collection[int]) -> bool:
+        """Return whether these shards have the table of prepared transactions."""
+        return self._tables.issuperset(numbers)
+
     @contextmanager
     def tables_on(self, numbers: Collection[int]) -> Iterator[Collection[int]]:
         """While a transaction writes to the tables of these shards; those on which it must first create one."""
-        if self._tables.issuperset(numbers):
+        if self.has_tables(numbers):
             yield ()
             return
         with self._making:  # Of several transactions DuckDB lets one make it.

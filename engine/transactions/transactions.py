@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence, Set
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from threading import Lock
@@ -24,6 +24,7 @@ from ..retry import until
 from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
+from ..tasks import BLOCKING, Task, complete
 from ..threads import meanwhile
 from .commit import CommitPipeline
 from .commit_holds import CommitHolds
@@ -381,6 +382,10 @@ class Transactions:
 
     def commit(self, transaction: Transaction) -> None:
         """Make what it has done durable and visible, all of it or nothing. Raises errors.Error."""
+        complete(self.commit_task(transaction))
+
+    def commit_task(self, transaction: Transaction) -> Task[None]:
+        """Do `commit` as a task. If the transaction has written in DuckDB, the caller is in a thread."""
         writers = [writer for writer in transaction.writers.values() if writer.changed]
         try:
             for writer in transaction.writers.values():
@@ -394,18 +399,23 @@ class Transactions:
             if writers:
                 self.supervisor.check(transaction.generation)
                 self.check_takes_changes(transaction)
-                check_new_rows(transaction.writers, self.indexes_written(transaction))
+                if indexes := self.indexes_written(transaction):
+                    yield BLOCKING
+                    check_new_rows(transaction.writers, indexes)
             interruption.decide()
             transaction.state = State.COMMITTING
             if writers:
-                with nullcontext() if transaction.is_decided else self.holds.committing():
-                    self._pipeline.commit(self.wal, transaction, writers)
+                commit = self._pipeline.commit(self.wal, transaction, writers)
+                yield from commit if transaction.is_decided else self.holds.committing(commit)
         except Error as error:
             if error.outcome_known:
                 self.roll_back(transaction)
             else:
                 self._leave_in_doubt(transaction, error)
             raise
+        yield from self._after_commit(transaction, writers)
+
+    def _after_commit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> Task[None]:
         for writer in writers:
             writer.finish()
             writer.store.uncommitted.discard(transaction.log_id)
@@ -415,17 +425,20 @@ class Transactions:
             if self.local_wal is not None:  # A node has a thread for this (`replication/replica.py`).
                 for writer in writers:
                     if writer.store.is_checkpoint_due:
+                        yield BLOCKING
                         self._checkpoint_automatically(self.local_wal, writer.store)
         finally:
             self._end(transaction)
         if writers and transaction.implicit and self.supervisor.is_down and self.is_defining():
             raise outcome_unknown()  # The next step of the DDL would work on shards that lack this one.
         for writer in writers:
-            writer.store.memtable.flush_if_due()
+            if writer.store.memtable.is_flush_due:
+                yield BLOCKING
+                writer.store.memtable.flush_if_due()
         if self.cluster_log is not None and transaction.sequence:
             # Others see it by now, and have its locks: a slow replica keeps only its session waiting.
             transaction.enter("acknowledge")
-            self.cluster_log.acknowledge(transaction.sequence, transaction.modes)
+            yield from self.cluster_log.acknowledge(transaction.sequence, transaction.modes)
 
     def split_off(self, transaction: Transaction) -> Transaction:
         """What a transaction has written so far, as one of its own, to be ended at once. The other keeps the locks."""

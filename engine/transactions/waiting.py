@@ -12,13 +12,14 @@ import math
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Literal, cast
 
 from .. import interruption
 from ..errors import DeadlockError, Error, LockTimeoutError, NotSupportedError, QueryCanceledError
 from ..lazy import dataclass
+from ..tasks import BLOCKING, Signal, Task, complete
 from . import deadlock
 from .batch_locks import BatchLocks, batch_of, rows_of_batch, turn_of
 from .deadlock import Deadlock
@@ -58,7 +59,7 @@ class Locks:
         self._table = LockTable()
         self._batches = BatchLocks(self._table)
         self._mutex = threading.Lock()
-        self._wakers: dict[Request, threading.Event] = {}
+        self._wakers: dict[Request, Signal] = {}
         self._killed: dict[str, Error] = {}
         self._revocable: dict[str, _Revocable] = {}
         self._deadlocks: deque[Deadlock] = deque(maxlen=_REMEMBERED)
@@ -120,9 +121,9 @@ class Locks:
                 taken = False
                 if request is not None:
                     request.yields = yields
-                    self._wakers[request] = threading.Event()
+                    self._wakers[request] = Signal()
         if request is not None:
-            self._wait(request, timeout_s)
+            complete(self._wait(request, timeout_s))
         elif batch is not None and wait == "wait":
             self._acquire_after(batch, owner, resource, mode, timeout_s)
             return True
@@ -132,6 +133,24 @@ class Locks:
                 hint="Another session holds the lock. See SHOW LOCKS.",
             )
         return not taken
+
+    def acquire_key(self, owner: str, rows: Resource, key: Hashable, timeout_s: float | None) -> Task[bool]:
+        """Lock a key exclusively, as a task. Raises as `acquire`.
+
+        It returns False if the owner lacks the intention lock on these rows, or would have to wait for a batch.
+        """
+        with self._mutex:
+            if (
+                owner in self._killed
+                or not self._table.holds(owner, rows, Mode.INTENTION_EXCLUSIVE)
+                or (self._batches.held and self._batches.blocker_of_key(owner, (rows, key)) is not None)
+            ):
+                return False
+            if (request := self._table.request(owner, (rows, key), Mode.EXCLUSIVE, time.time())) is None:
+                return True
+            self._wakers[request] = Signal()
+        yield from self._wait(request, timeout_s)
+        return True
 
     def _acquire_after(
         self, batch: Resource, owner: str, key: Resource, mode: Mode, timeout_s: float | None
@@ -280,14 +299,17 @@ class Locks:
         with self._mutex:
             return list(self._deadlocks)
 
-    def _wait(self, request: Request, timeout_s: float | None) -> None:
+    def _wait(self, request: Request, timeout_s: float | None) -> Task[None]:
         event = self._wakers[request]
         begun = time.monotonic()
         try:
             with interruption.woken_by_stop(event.set):
                 self._end_deadlocks(request)
                 self._pass_yielding(request)
+                if not request.granted and (timeout_s is None or timeout_s >= _AGAIN_S):
+                    yield event.subscribe
                 while not request.granted:
+                    yield BLOCKING
                     if request.error is not None:
                         raise request.error
                     interruption.check()
@@ -299,7 +321,7 @@ class Locks:
                         self._pass_yielding(request)
                         if time.monotonic() - begun >= GRACE_S:
                             self._revoke_blockers(request)
-                    event.clear()
+                    event.is_set = False
         except BaseException:
             with self._mutex:
                 self._wake(self._table.withdraw(request, time.time()))

@@ -116,6 +116,8 @@ def error_of(told: dict[str, Any]) -> Error:
         retryable=told.get("retryable"),
         outcome_known=bool(told.get("outcome_known", True)),
         violated=_violated(told.get("violated")),
+    ).because(
+        next((one for one in errors.Reason if one == told.get("reason")), None), told.get("catalog_version")
     )
 
 

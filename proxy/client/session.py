@@ -13,7 +13,7 @@ import tempfile
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -31,11 +31,12 @@ from duckraft.engine.gateway.results.query_start import WantsArrow, always, exac
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.parser.split import single_statement
+from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters
 
 from ..lines.framing import Frame
 from ..lines.requests import LOSSLESS, MAX_ROWS_PER_LINE, PLAIN, rows_request
-from ..lines.values import described
+from ..lines.values import described_parameters
 from .line_rows import LineRows
 from .login import error_of
 from .wire import Wire
@@ -45,6 +46,8 @@ if TYPE_CHECKING:
 
     from duckraft.engine.storage.rows import Piece
 
+_UNBLOCKED_BYTES = 1 << 14
+"""An idle socket takes so much without a wait."""
 _NOTICES_MAX = 100
 """So many are kept for a user who does not ask for them."""
 
@@ -96,12 +99,20 @@ class RemoteSession:
         and moments and intervals that Python has not as the texts that DuckDB prints.
         Raises errors.Error; OperationalError 08006 with `outcome_known` false if the connection is lost meanwhile.
         """
-        if self._closed:
-            raise InterfaceError("the session is closed")
         request = {**self._wishes(arrow), "sql": single_statement(sql) if ";" in sql else sql}
         if parameters is not None:
-            request["params"] = _parameters(parameters)
-        self.set_aside()
+            request["params"] = described_parameters(parameters)
+        return complete(self._round_trip(request, sql, rows))
+
+    def _round_trip(
+        self, request: dict[str, Any], sql: str, rows: pa.RecordBatchReader | None
+    ) -> Task[Result]:
+        """Send a request and return its result, which is complete unless the task has moved to a thread."""
+        if self._closed:
+            raise InterfaceError("the session is closed")
+        if self._rows is not None or self._unread is not None:
+            yield BLOCKING
+            self.set_aside()
         identifier = next(self._numbers)
         line = self._request_line(request, identifier)
         if 0 < self._wire.max_line_bytes < len(line):
@@ -111,6 +122,8 @@ class RemoteSession:
                 sqlstate="54000",
                 hint="Split the rows across several statements.",
             )
+        if rows is not None or len(line) > _UNBLOCKED_BYTES:
+            yield BLOCKING
         self.statement, self.since = sql, time.time()
         self._running = identifier
         if rows is not None:
@@ -119,6 +132,9 @@ class RemoteSession:
             self._send(line)
             if self._cancelled == identifier:
                 self._send(_cancel_line(identifier))  # The first one may have overtaken the statement.
+            yield self._wire.descriptor
+            if not self._wire.has_received(b'{"id":%d,"end"' % identifier):
+                yield BLOCKING
             return self._result(self._reply())
         except Error:
             self._running = None
@@ -413,12 +429,6 @@ class RemoteSession:
         return OperationalError(
             f"protocol violation by the server: {why}", sqlstate="08P01", outcome_known=False
         )
-
-
-def _parameters(parameters: Parameters) -> Any:
-    if isinstance(parameters, Mapping):
-        return {str(name): described(one) for name, one in parameters.items()}
-    return [described(one) for one in parameters or ()]
 
 
 def _cancel_line(identifier: int) -> bytes:

@@ -145,6 +145,24 @@ class Wire:
                 return found
 
     @property
+    def descriptor(self) -> int:
+        """This is the socket's number, or -1 if it is closed."""
+        return self._socket.fileno()
+
+    def has_received(self, start: bytes) -> bool:
+        """Take in what has arrived, and return whether the last line begins like this. It never waits."""
+        try:
+            self._read_available()
+        except OperationalError:  # The next `receive` meets it again.
+            return False
+        except BaseException:
+            self.close()  # As in `_read`.
+            raise
+        return (
+            bool(self._received) and isinstance(last := self._received[-1], bytes) and last.startswith(start)
+        )
+
+    @property
     def is_lost(self) -> bool:
         """Whether the server has hung up, as far as this machine has heard. It waits for nothing."""
         poll = select.poll()

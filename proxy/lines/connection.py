@@ -162,8 +162,9 @@ class LinesConnection(Connection[Message]):
         return True
 
     def _enqueued(self, request: requests.Request) -> Message:
-        if not isinstance(request, requests.Statements):
-            return request
+        return self._new_job(request) if isinstance(request, requests.Statements) else request
+
+    def _new_job(self, request: requests.Statements) -> Job:
         job = Job(request)
         self._may_hold |= request.hold
         with self._jobs_lock:
@@ -417,17 +418,16 @@ class LinesConnection(Connection[Message]):
                 self._run_one(job, one.text, more=index + 1 < len(statements))
         except ConnectionLost:
             raise
-        except Error as error:
-            self._fail(request, _moved(error, base))
         except Exception as error:
-            if not isinstance(error, RecursionError):
-                log.exception("unexpected error while running a statement")
-            self._fail(request, as_error(error))
+            self._fail(request, error, base)
         finally:
-            self._is_subscribed = False
-            with self._jobs_lock:
-                job.is_over = True
-                self._jobs.remove(job)
+            self._end_job(job)
+
+    def _end_job(self, job: Job) -> None:
+        self._is_subscribed = False
+        with self._jobs_lock:
+            job.is_over = True
+            self._jobs.remove(job)
 
     def _run_one(self, job: Job, sql: str, *, more: bool) -> None:
         request = job.request
@@ -544,7 +544,13 @@ class LinesConnection(Connection[Message]):
             count += batch.num_rows
         return count
 
-    def _fail(self, request: requests.Statements, error: Error) -> None:
+    def _fail(self, request: requests.Statements, error: Exception, base: int = 0) -> None:
+        if isinstance(error, Error):
+            error = _moved(error, base)
+        else:
+            if not isinstance(error, RecursionError):
+                log.exception("unexpected error while running a statement")
+            error = as_error(error)
         self.listening.errors += 1
         self.send(replies.error(request.id, error, self._transaction))
 
@@ -565,7 +571,7 @@ def wishes_of(request: requests.Statements) -> WantsArrow | None:
 
 def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
     """The statements of a request. Raises ProgrammingError for several with parameters."""
-    if ";" not in request.sql and request.sql.strip():
+    if request.batch or (";" not in request.sql and request.sql.strip()):
         return (StatementText(request.sql, 0, 1),)
     found = split_script(request.sql).all_statements()
     if request.parameters is not None and len(found) > 1:

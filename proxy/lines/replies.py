@@ -124,6 +124,8 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
         "hint": failure.hint,
         "detail": failure.detail,
         "position": failure.position,
+        "reason": failure.reason_code,
+        "catalog_version": failure.catalog_version,
         "violated": None if failure.violated is None else _given(failure.violated),
     }
     told = {name: value for name, value in told.items() if value is not None}

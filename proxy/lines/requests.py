@@ -15,6 +15,7 @@ from base64 import b64encode
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
+from duckraft.engine import node_requests
 from duckraft.engine.errors import DataError, Error, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 
@@ -48,6 +49,7 @@ class Statements:
     are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
     casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/gateway/results/lossless.py`. hold:
     whether rows may wait for a Fetch. frames: whether Arrow is sent in binary frames instead of base64.
+    batch: the requests of another node, which run in place of `sql`.
     """
 
     id: Id
@@ -60,6 +62,7 @@ class Statements:
     casts: bool = False
     hold: bool = False
     frames: bool = False
+    batch: Sequence[node_requests.Request] = ()
 
 
 AHEAD_ROWS = 16_384
@@ -233,18 +236,20 @@ def _is_id(value: Any) -> bool:
     return value is None or (isinstance(value, int) and not isinstance(value, bool))
 
 
-def _statements(fields: dict[str, Any]) -> Statements:
-    sql, given = _text(fields, "sql"), fields.get("params")
-    parameters: list[Any] | dict[str, Any] | None
+def read_parameters(given: Any) -> list[Any] | dict[str, Any] | None:
+    """Return the values of "params". Raises errors.Error."""
     match given:
         case None:
-            parameters = None
+            return None
         case list():
-            parameters = [read_described(one) for one in given]
+            return [read_described(one) for one in given]
         case dict():
-            parameters = {name: read_described(one) for name, one in given.items()}
-        case _:
-            raise _protocol_error('"params" must be an array or an object')
+            return {name: read_described(one) for name, one in given.items()}
+    raise _protocol_error('"params" must be an array or an object')
+
+
+def _statements(fields: dict[str, Any]) -> Statements:
+    sql, parameters = _text(fields, "sql"), read_parameters(fields.get("params"))
     per_line = fields.get("rows_per_line", 1)
     if isinstance(per_line, bool) or not isinstance(per_line, int) or per_line < 1:
         raise _protocol_error('"rows_per_line" must be a positive integer')

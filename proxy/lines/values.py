@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from base64 import b64decode, b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from math import isfinite
@@ -18,6 +18,7 @@ from uuid import UUID
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.storage import duck
+from duckraft.engine.types import Parameters
 
 SAFE_INTEGER = (1 << 53) - 1
 """Up to here, and down to its negative, a JSON number is exact for every client."""
@@ -131,6 +132,15 @@ def read_timestamp(text: str) -> datetime:
 def read_blob(text: str) -> bytes:
     """Base64 with padding. Raises ValueError."""
     return b64decode(text, validate=True)
+
+
+def described_parameters(parameters: Parameters) -> Any:
+    """Return the parameters of a statement, each as `described` does."""
+    if parameters is None:
+        return None
+    if type(parameters) is not list and isinstance(parameters, Mapping):
+        return {str(name): described(one) for name, one in parameters.items()}
+    return [*map(described, parameters)]
 
 
 def described(value: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Sessions that one node opens at another for its clients: the line protocol over a connection between nodes.
+"""Sessions that one node opens at another for its clients: typed requests, framed by the line protocol.
 
     sessions = NodeSessions(links)             # both nodes
     sessions.serve(server)                     # there, once its server runs
@@ -25,28 +25,34 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
-from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
+from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.executor import fencing
 from duckraft.engine.executor.remote.failover_wait import refusal
 from duckraft.engine.executor.remote.session import primary_changed
+from duckraft.engine.gateway.participants.markers import is_coordinator
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import Always, WantsArrow, exactly
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.services.groups import Offer
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute, Request
+from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
 from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces, unpacked
+from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
 
 from ..client.session import RemoteSession
 from ..client.target import Target
 from ..client.wire import Wire
+from ..connection import ConnectionLost
 from ..lines import requests
-from ..lines.connection import LinesConnection, Message, wishes_of
+from ..lines.connection import Job, LinesConnection, Message, wishes_of
 from ..lines.framing import Frame, frame_header
 from ..lines.states import State
 from ..server import Server
+from . import legacy_protocol, request_codec
 from .carried_time import Carrier, CarryingWire
 from .exchange import Exchange
 from .links.links import Links
@@ -55,12 +61,10 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_WITH_FRAMES, _WITH_ROWS, _WITHOUT_ROWS = "session-with-frames", "session-with-rows", "session"
+_SERVICES = ("session-with-requests", *legacy_protocol.SERVICES)
 """The names of the socket, newest first. There is no greeting: the name that a node accepts says what it supports."""
-_EXCHANGES = b'{"exchange": '
-"""How that of a statement begins which offers its rows to other nodes, or reads theirs."""
-_CASTS = b'{"casts": true, '
-"""How that of one begins whose rows are to come as `engine/gateway/results/lossless.py` says."""
+_NOTHING = Execute("SELECT 1")
+_SHORT_BYTES = 1 << 16
 _STARTED_S = 10.0
 """How long a client of another node waits for this node's server, which may be about to start."""
 _LOAD_WINDOW_BYTES = 3 << 20
@@ -80,7 +84,7 @@ class NodeSessions:
         self._server: Future[Server] = Future()
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
         """Those at other nodes, by the node's number."""
-        for service in (_WITH_FRAMES, _WITH_ROWS, _WITHOUT_ROWS):
+        for service in _SERVICES:
             links.serve_sockets(service, self._take)
 
     def serve(self, server: Server) -> None:
@@ -112,17 +116,22 @@ class NodeSessions:
         wire = CarryingWire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
         wire.max_line_bytes = _LINE_BYTES_MAX
-        wire.takes_arrow, wire.takes_frames = service != _WITHOUT_ROWS, service == _WITH_FRAMES
-        session = NodeSession(wire, takes_rows=wire.takes_arrow)
+        wire.takes_arrow, wire.takes_frames = (
+            service != legacy_protocol.WITHOUT_ROWS,
+            service in _SERVICES[:2],
+        )
+        session = NodeSession(
+            wire, takes_rows=wire.takes_arrow, is_legacy=service in legacy_protocol.SERVICES
+        )
         self._opened.setdefault(node, weakref.WeakSet()).add(session)
         return session
 
     def _connect(self, node: int, argument: bytes, timeout_s: float) -> tuple[socket.socket, str]:
         """The newest kind of socket that a node knows, and its name. Raises errors.Error."""
-        for service in (_WITH_FRAMES, _WITH_ROWS):
+        for service in _SERVICES[:-1]:
             with suppress(ProgrammingError):  # It does not know this name.
                 return self._links.open_socket(node, service, argument, timeout_s), service
-        return self._links.open_socket(node, _WITHOUT_ROWS, argument, timeout_s), _WITHOUT_ROWS
+        return self._links.open_socket(node, _SERVICES[-1], argument, timeout_s), _SERVICES[-1]
 
     def has_some(self, node: int) -> bool:
         """Whether there are open ones at a node."""
@@ -160,9 +169,10 @@ class NodeSession(RemoteSession):
     not this one's and cannot do what is asked now. place: where that node listens, for those who fetch its offers.
     """
 
-    def __init__(self, wire: Wire, *, takes_rows: bool) -> None:
+    def __init__(self, wire: Wire, *, takes_rows: bool, is_legacy: bool = False) -> None:
         super().__init__(wire)
         self.takes_rows = takes_rows
+        self.is_legacy = is_legacy
         self.whose = ""
         self.place = ""
         self._exchange: dict[str, Any] | None = None
@@ -178,8 +188,24 @@ class NodeSession(RemoteSession):
         arrow: WantsArrow | None = None,
     ) -> Result:
         """Run one statement there. Raises errors.Error."""
+        return complete(self.submit([Execute(sql, parameters)], arrow, rows))
+
+    def submit(
+        self,
+        batch: Sequence[Request],
+        arrow: WantsArrow | None = None,
+        rows: pa.RecordBatchReader | None = None,
+    ) -> Task[Result]:
+        """As `PrimarySession.submit`."""
         try:
-            return super().execute(sql, parameters, rows, arrow=arrow)
+            if self.is_legacy:
+                yield BLOCKING
+                return self._submit_to_legacy(batch, arrow, rows)
+            return (
+                yield from self._round_trip(
+                    request_codec.encode(batch) | self._wishes(arrow), batch[-1].sql, rows
+                )
+            )
         except InterfaceError:
             if not (self.whose and self.closed):
                 raise
@@ -190,6 +216,17 @@ class NodeSession(RemoteSession):
                 error.message = f"{self.whose} is unavailable: {error.message}"
             raise
 
+    def _submit_to_legacy(
+        self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None
+    ) -> Result:
+        try:
+            for request in batch[:-1]:
+                super().execute(*legacy_protocol.statement_of(request)).close()
+            return super().execute(*legacy_protocol.statement_of(batch[-1]), rows, arrow=arrow)
+        except Error as error:
+            legacy_protocol.add_reason(error)
+            raise
+
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
@@ -197,7 +234,7 @@ class NodeSession(RemoteSession):
             self._unconfirmed_bytes = None
         elif self._unconfirmed_bytes is not None:
             if self._unconfirmed_bytes and self._unconfirmed_bytes + rows.nbytes > _LOAD_WINDOW_BYTES:
-                self._exchanging({"load": "confirm"}, "SELECT 1", None)
+                self._exchanging({"load": "confirm"})
                 self._unconfirmed_bytes = 0
             self._unconfirmed_bytes += rows.nbytes
         frames = self._wire.takes_frames
@@ -209,41 +246,41 @@ class NodeSession(RemoteSession):
         else:
             self._send(requests.rows_request(stream, frames=False))
 
-    def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
+    def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
         """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
         name = secrets.token_hex(16)
-        sizes = self._exchanging({"offer": name, "is_dealt": is_dealt}, sql, parameters)
+        sizes = self._exchanging({"offer": name, "is_dealt": is_dealt}, request)
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
-    def take(self, sql: str, offers: Sequence[Offer], part: int) -> None:
+    def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
         """Run a statement there that reads a part of each offer as the table HANDED_IN. Raises errors.Error."""
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
-        self._exchanging({"take": named, "part": part}, sql, None)
+        self._exchanging({"take": named, "part": part}, request)
 
-    def begin_load(self, sql: str, parameters: Parameters) -> None:
+    def begin_load(self, request: Execute) -> None:
         """Start a statement there that reads the rows handed in so far, and all that follow. Raises errors.Error."""
-        self._exchanging({"load": "begin"}, sql, parameters)
+        self._exchanging({"load": "begin"}, request)
         self._unconfirmed_bytes = 0
 
     def end_load(self) -> int:
         """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
         self._unconfirmed_bytes = None
-        return int(self._exchanging({"load": "end"}, "SELECT 1", None)[0][0])
+        return int(self._exchanging({"load": "end"})[0][0])
 
     def release(self) -> str:
         """Allow another connection to adopt the session there; the secret for that. Raises errors.Error."""
         secret = secrets.token_hex(16)
-        self._exchanging({"release": secret}, "SELECT 1", None)
+        self._exchanging({"release": secret})
         return secret
 
     def adopt(self, secret: str) -> None:
         """Continue a released session of that node in the place of this one. Raises errors.Error."""
-        self._exchanging({"adopt": secret}, "SELECT 1", None)
+        self._exchanging({"adopt": secret})
 
-    def _exchanging(self, exchange: dict[str, Any], sql: str, parameters: Parameters) -> list[Row]:
+    def _exchanging(self, exchange: dict[str, Any], request: Execute = _NOTHING) -> list[Row]:
         self._exchange = exchange
         try:
-            with closing(self.execute(sql, parameters)) as result:
+            with closing(complete(self.submit([request]))) as result:
                 return result.fetchall() if result.columns else []
         finally:
             self._exchange = None
@@ -293,7 +330,40 @@ class NodeConnection(LinesConnection):
         self._carrier = Carrier()
 
     def _read(self, line: bytes) -> requests.Request | None:
-        return None if self._carrier.takes(line) else _read_line(line)
+        if line.startswith(request_codec.START):
+            return request_codec.decode(line)
+        return None if self._carrier.takes(line) else legacy_protocol.read_line(line)
+
+    def answer_at_once(self, data: bytes) -> Task[None] | None:
+        """Return a task for one short line of requests, unless rows are being exchanged."""
+        is_busy = self._sent is not None or self._load is not None or self._offer or self._held is not None
+        if is_busy or len(data) > _SHORT_BYTES or not self.has_session or not self.server.may_run.is_set():
+            return None
+        if not self._reader.splitter.is_at_boundary or data[-1:] != b"\n":
+            return None
+        first, _, line = data[:-1].rpartition(b"\n")
+        if (
+            not line.startswith(request_codec.START)
+            or b"\n" in first
+            or (first and not self._carrier.takes(first))
+        ):
+            return None
+        request = request_codec.decode(line)
+        if not isinstance(request, requests.Statements) or request.exchange is not None:
+            return None
+        return None if first_word(request.sql) == "SUBSCRIBE" else self._serve(self._new_job(request))
+
+    def _serve(self, job: Job) -> Task[None]:
+        self.listening.statements += 1
+        try:
+            result = yield from self.session.submit(job.request.batch, wishes_of(job.request))
+            self._answer(job, result, more=False)
+        except ConnectionLost:
+            raise
+        except Exception as error:
+            self._fail(job.request, error)
+        finally:
+            self._end_job(job)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """As `Connection.send`, for whole lines and frames."""
@@ -326,26 +396,33 @@ class NodeConnection(LinesConnection):
             return Result((), "LOAD")
         if self._load is not None:
             self._forget_rows()
+        is_from_coordinator = is_coordinator(self.served.gateway, self._client)
+        batch = request.batch or [
+            legacy_protocol.request_of(sql, request.parameters, is_from_coordinator=is_from_coordinator)
+        ]
         if request.exchange == {"load": "begin"}:
-            return self._begin_load(sql, request.parameters)
+            return self._begin_load(batch)
         if request.exchange is not None:
-            return self._exchanging(sql, request.parameters, request.exchange)
+            return self._exchanging(batch, request.exchange)
         if self._sent is None or HANDED_IN not in sql:
-            return self.session.execute(sql, request.parameters, arrow=wishes_of(request))
+            return self._submit(batch, wishes_of(request))
         fencing.check(self.session.context, Statement(sql))  # The rows stay, for when it is sent again.
         try:
-            return super().execute(sql, request)
+            return self._submit(batch, wishes_of(request), self._sent.reader())
         finally:
             self._forget_rows()
 
-    def _begin_load(self, sql: str, parameters: Parameters) -> Result:
+    def _submit(
+        self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None = None
+    ) -> Result:
+        return complete(self.session.submit(batch, arrow, rows))
+
+    def _begin_load(self, batch: Sequence[Request]) -> Result:
         if self._sent is None:
             raise primary_changed()
         session = self.session
-        fencing.check(session.context, Statement(sql))
-        self._load = LoadStream(
-            session.context, partial(session.execute, sql, parameters), self._sent.reader()
-        )
+        fencing.check(session.context, Statement(batch[-1].sql))
+        self._load = LoadStream(session.context, partial(self._submit, batch, None), self._sent.reader())
         return Result((), "LOAD")
 
     def _running_load(self) -> LoadStream:
@@ -376,7 +453,7 @@ class NodeConnection(LinesConnection):
     def _after_statements(self) -> None:
         """Rows wait for the statement that reads them: others may have to prepare for it."""
 
-    def _exchanging(self, sql: str, parameters: Parameters, told: Mapping[str, Any]) -> Result:
+    def _exchanging(self, batch: Sequence[Request], told: Mapping[str, Any]) -> Result:
         """Run a statement that offers its rows, or reads what others offer. Raises errors.Error."""
         if "release" in told or "adopt" in told:
             self._hand_over(told)
@@ -384,11 +461,11 @@ class NodeConnection(LinesConnection):
         if "take" in told:
             rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
             with rows:
-                return self.session.execute(sql, parameters, rows)
+                return self._submit(batch, None, rows)
         from duckraft.engine.cluster.distributed.queries.shuffle_source import offer  # Late: it needs Arrow.
 
         self._withdraw()
-        result = self.session.execute(sql, parameters, arrow=exactly)
+        result = self._submit(batch, exactly)
         offered = offer(result, self.server.database.gateway.scratch.path, is_dealt=told["is_dealt"])
         self._offer = told["offer"]
         self._offers.offer(self._offer, offered)
@@ -422,13 +499,3 @@ class NodeConnection(LinesConnection):
     def is_private(self) -> bool:
         """Nodes encrypt, or do not, for everything that they say."""
         return True
-
-
-def _read_line(line: bytes) -> requests.Request | None:
-    """A line from another node."""
-    request = requests.read_line(line)
-    if not isinstance(request, requests.Statements):
-        return request
-    if line.startswith(_EXCHANGES):
-        return replace(request, exchange=json.loads(line)["exchange"])
-    return replace(request, casts=True) if line.startswith(_CASTS) else request

@@ -29,6 +29,7 @@ from duckraft.engine.postgres.preparation import (
     is_silent,
     leaves_nothing,
 )
+from duckraft.engine.tasks import BLOCKING, Task
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column
 
@@ -83,9 +84,32 @@ class Backend:
                 log.exception("unexpected error while handling %s", type(message).__name__)
             self._failed(message, as_error(error))
 
-    def try_cached(self, data: bytes) -> bytes | None:
-        """As `cached_series.answer`."""
-        return cached_series.answer(data, self._state, self._portals)
+    def try_cached(self, data: bytes) -> bytes | Task[None] | None:
+        """As `Speaking.answer_at_once`, for a series that has a cached plan."""
+        if (series := cached_series.find(data, self._state, self._portals)) is None:
+            return None
+        if (answer := series.try_answer()) is None:
+            return None if series.plan.task is None else self._run_cached(series, data)
+        self._counts.statements += 1
+        return answer
+
+    def _run_cached(self, series: cached_series.CachedSeries, data: bytes) -> Task[None]:
+        try:
+            answer = yield from series.task()
+        except Exception as error:
+            yield BLOCKING
+            if not isinstance(error, Error):
+                log.exception("unexpected error while running a cached plan")
+            self._counts.statements += 1
+            self._link.send(series.head)
+            self._close_portal("")
+            self._failed(messages.Sync(), error if isinstance(error, Error) else as_error(error))
+            return
+        if answer is None:
+            self._link.put_first(cached_series.messages_of(data))
+        else:
+            self._counts.statements += 1
+            self._link.send(answer)
 
     @property
     def status(self) -> bytes:
@@ -439,15 +463,7 @@ class Backend:
         """The end of a statement. told: its tag."""
         for notice in self._state.take_notices():
             self.repeats = False
-            self._link.send(
-                writer.notice_response(
-                    notice.message,
-                    notice.severity,
-                    notice.sqlstate,
-                    detail=notice.detail,
-                    hint=notice.hint,
-                )
-            )
+            self._link.send(writer.notice(notice))
         self._link.send(writer.command_complete(told))
 
     def _settle(self) -> None:

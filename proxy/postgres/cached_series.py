@@ -1,35 +1,106 @@
-"""Bind, perhaps Describe, Execute and Sync of a statement with a cached plan, answered in one step.
+"""This module answers a statement that has a cached plan in one step, which the event loop can do itself.
 
-The event loop does this itself: handing a message to a worker thread and back takes longer than a point statement.
-Promises: the answer is, byte for byte, what `backend.py` would send. Nothing here waits. What is not answered has had
-no effect, so `backend.py` reports every error.
+Such a *series* is Bind, perhaps Describe, Execute and Sync, or a Query that begins or commits a transaction. Handing it
+to a worker thread and back would take longer than a point statement. The answer is, byte for byte, what `backend.py`
+would send. A series that is declined has had no effect.
 """
 
 from __future__ import annotations
 
-from duckraft.engine.errors import Error
-from duckraft.engine.parser.classify import StatementKind
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from . import writer
+from duckraft.engine.errors import Error
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.classify import StatementKind
+from duckraft.engine.tasks import Task
+
+from . import messages, writer
 from .portal import Portal
 from .prepared_statements import Prepared, decoded
 from .reader import lone_execution
 from .state import ClientState
 from .statements.tags import tag, tag_of_no_rows
 
+if TYPE_CHECKING:
+    from duckraft.engine.dispatch.cached_plans import CachedPlan
 
-def answer(data: bytes, state: ClientState, portals: dict[str, Portal]) -> bytes | None:
-    """Run the series that these bytes are; None if they are none, or it needs a worker. Called between two series."""
+_QUERIES = {
+    b"Q%b%b\0" % ((len(word + end) + 5).to_bytes(4), (word + end).encode()): word
+    for word in ("BEGIN", "COMMIT", "END", "begin", "commit")
+    for end in ("", ";")
+}
+_BOUND, _NO_DATA = writer.bind_complete(), writer.no_data()
+_IDLE, _IN_TRANSACTION = writer.ready_for_query(b"I"), writer.ready_for_query(b"T")
+
+
+@dataclass(slots=True)
+class CachedSeries:
+    """head: what precedes its rows or its error. portal: None for a Query."""
+
+    state: ClientState
+    portals: dict[str, Portal]
+    plan: CachedPlan
+    head: bytes = b""
+    portal: Portal | None = None
+
+    def try_answer(self) -> bytes | None:
+        """Run it if that needs no wait, and return the answer."""
+        result = self.state.session.try_cached(self.plan, self.portal.values if self.portal else None)
+        return None if result is None else self._answer(result)
+
+    def task(self) -> Task[bytes | None]:
+        """Run it with short waits, and return the answer. Raises errors.Error."""
+        try:
+            result = yield from self.state.session.run_cached(
+                self.plan, self.portal.values if self.portal else None
+            )
+        except Error as error:
+            raise (error if self.portal is None else self.portal.prepared.located(error)) from None
+        return None if result is None else self._answer(result)
+
+    def _answer(self, result: Result) -> bytes | None:
+        state, portal, answer, count = self.state, self.portal, self.head, 0
+        if portal is not None and portal.shape is not None:
+            try:
+                rows = result.fetchall()
+                answer, count = answer + portal.shape.encoder.rows(rows), len(rows)
+            except Error:  # Only queries have rows here, so a worker can run it again.
+                return None
+        if state.session.context.notices:
+            answer += b"".join(map(writer.notice, state.take_notices()))
+        answer += writer.command_complete(tag(result, count))
+        in_transaction = state.in_transaction  # A cached plan does not run in one that has failed.
+        if portal is None or portal.prepared.kind is StatementKind.TRANSACTION:
+            self.portals.clear()
+            if portal is None:
+                state.statements.pop("", None)
+            for setting in state.settle():
+                answer += writer.parameter_status(*setting)
+        elif in_transaction:
+            state.uses_tables = portal.over = True
+            portal.rest = tag_of_no_rows(result) if portal.shape else ""
+            self.portals[""] = portal
+        return answer + (_IN_TRANSACTION if in_transaction else _IDLE)
+
+
+def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedSeries | None:
+    """Return the series that these bytes are, if it has a cached plan. Called between two series."""
     if (series := lone_execution(data)) is None:
-        return None
+        sql = _QUERIES.get(data[:16])
+        plan = state.session.cached_plans.get(sql) if sql and state.has_session else None
+        return CachedSeries(state, portals, plan) if plan and _ends_cheaply(state, portals) else None
     bind, is_described = series
     prepared: Prepared | None = state.statements.get(bind.statement)
     if prepared is None or (plan := prepared.cached) is None or len(bind.values) != len(prepared.types):
         return None
-    session, replaced = state.session, portals.get("")
-    if prepared.path is not session.context.search_path or (replaced and replaced.result):
+    replaced = portals.get("")
+    if prepared.path is not state.session.context.search_path or (replaced and replaced.result):
         return None
-    if not prepared.is_current(state):
+    if not prepared.is_current(state) or (
+        prepared.kind is StatementKind.TRANSACTION and not _ends_cheaply(state, portals)
+    ):
         return None
     shape = prepared.shapes.get((bind.result_formats, state.has_iso_intervals)) if plan.columns else None
     if plan.columns and (shape is None or shape.encoder.wants_arrow):
@@ -38,19 +109,26 @@ def answer(data: bytes, state: ClientState, portals: dict[str, Portal]) -> bytes
         values = decoded(bind.values, prepared.types, bind.formats) if bind.values else None
         if prepared.written is not None and not prepared.written.fits(values or ()):
             return None
-        if (result := session.try_cached(plan, values)) is None:
-            return None
-        rows = result.fetchall() if shape else ()
-        encoded = shape.encoder.rows(rows) if shape else b""
     except Error:
         return None
-    described = (shape.description if shape else writer.no_data()) if is_described else b""
-    parts = [writer.bind_complete(), described, encoded, writer.command_complete(tag(result, len(rows)))]
-    in_transaction = session.in_transaction  # A cached plan does not run in one that has failed.
-    if prepared.kind is StatementKind.TRANSACTION:
-        parts += (writer.parameter_status(*one) for one in state.settle())
-    elif in_transaction:
-        state.uses_tables = True
-        rest = tag_of_no_rows(result) if shape else ""
-        portals[""] = Portal(prepared, values, bind.result_formats, shape=shape, over=True, rest=rest)
-    return b"".join(parts) + writer.ready_for_query(b"T" if in_transaction else b"I")
+    head = _BOUND + (shape.description if shape else _NO_DATA) if is_described else _BOUND
+    return CachedSeries(
+        state, portals, plan, head, Portal(prepared, values, bind.result_formats, shape=shape)
+    )
+
+
+def messages_of(data: bytes) -> Sequence[messages.Message]:
+    """Return the messages of a series that `find` has accepted."""
+    if (series := lone_execution(data)) is None:
+        return [messages.Query(_QUERIES[data])]
+    bind, is_described = series
+    return [bind, *[messages.Describe("P", "")] * is_described, messages.Execute("", 0), messages.Sync()]
+
+
+def _ends_cheaply(state: ClientState, portals: dict[str, Portal]) -> bool:
+    """Return whether the end of a transaction would neither close a result nor restore a setting."""
+    return (
+        state.cursors.is_empty
+        and state.settings.is_settled
+        and not any(one.result for one in portals.values())
+    )

@@ -19,6 +19,7 @@ from duckraft.engine.errors import Error, NotSupportedError, OperationalError, P
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.pg_catalog.activity import process
+from duckraft.engine.tasks import Task
 
 from ..connection import Connection, ConnectionLost
 from ..databases import NAMES_OF_MAIN
@@ -123,17 +124,18 @@ class PostgresConnection(Connection[messages.Message]):
             return False
         return True
 
-    def answer_at_once(self, data: bytes) -> bytes | None:
+    def answer_at_once(self, data: bytes) -> bytes | Task[None] | None:
         """For a prepared statement with a cached plan, and for the literals that clients select as a health check."""
         backend, conversation = self._backend, self._conversation
         if backend is None or conversation.state is not State.READY or not conversation.is_between_messages:
             return None
         if not self.server.may_run.is_set():
             return None
-        answer = self._known.get(data) if self._known else None
-        if answer is None and (answer := backend.try_cached(data)) is not None and self._known:
+        if self._known and (known := self._known.get(data)) is not None:
+            self.listening.statements += 1
+            return known
+        if (answer := backend.try_cached(data)) is not None and self._known:
             self._known.clear()  # They say that no transaction is open.
-        self.listening.statements += answer is not None
         return answer
 
     def _begin_series(self, data: bytes, found: list[messages.Message]) -> None:

@@ -5,6 +5,7 @@ Leaves to others: the connection itself (`connection.py`).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Protocol
 
 from . import messages
@@ -24,6 +25,9 @@ class Link(Protocol):
     def receive(self) -> messages.Message:
         """The next message, when it has come."""
         ...
+
+    def put_first(self, first: Sequence[messages.Message], /) -> None:
+        """Have these messages handled next."""
 
     def peek(self, ahead: int = 0) -> messages.Message | None:
         """The next message, or one so many behind it, if it has come. It stays where it is."""

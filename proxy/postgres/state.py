@@ -75,6 +75,11 @@ class ClientState:
         return self._session
 
     @property
+    def has_session(self) -> bool:
+        """Whether the session has been opened."""
+        return self._session is not None
+
+    @property
     def rounds_numeric(self) -> bool:
         """Whether a `numeric` without a precision rounds a value that has too many decimals."""
         return self.settings.get(ROUND_NUMERIC) == "on"

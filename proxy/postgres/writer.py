@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Literal
 
-from duckraft.engine.errors import Error, OperationalError, ProgrammingError, Violated
+from duckraft.engine.errors import Error, Notice, OperationalError, ProgrammingError, Violated
 from duckraft.engine.lazy import dataclass
 
 ACCEPTED = b"S"
@@ -134,6 +134,11 @@ def error_response(error: Error, severity: Severity = "ERROR") -> bytes:
         error.position,
         () if error.violated is None else _violated(error.violated),
     )
+
+
+def notice(told: Notice) -> bytes:
+    """Return the NoticeResponse for a notice of the engine."""
+    return notice_response(told.message, told.severity, told.sqlstate, detail=told.detail, hint=told.hint)
 
 
 def notice_response(

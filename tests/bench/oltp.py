@@ -1,18 +1,20 @@
 """Small transactions beside PostgreSQL: pgbench and sysbench on one server, three replicas and two groups.
 
 Each workload runs on PostgreSQL and on duckraft in turn, with prepared statements, after a warm-up of equal length.
+CPU time is that of all duckraft processes. Round trips are pairs of TCP data segments between them, Raft's included.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import statistics
 import subprocess
 import tempfile
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
@@ -70,6 +72,49 @@ WORKLOADS = {
 }
 
 
+def _descendants(pid):
+    children = []
+    for file in Path(f"/proc/{pid}/task").glob("*/children"):
+        with suppress(OSError):
+            children += file.read_text().split()
+    return [one for child in children for one in (child, *_descendants(child))]
+
+
+def _counters(address):
+    """Return the time, the CPU seconds of the deployment, and the messages that its processes have sent each other."""
+    ticks, ours = 0, set()
+    for pid in _descendants(os.getpid()):
+        with suppress(OSError):
+            if "python" in Path(f"/proc/{pid}/exe").resolve().name:
+                ticks += sum(
+                    map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13])
+                )
+                ours.add(pid)
+    now_s, port = time.monotonic(), re.search(r"port=(\d+)", address)[1]
+    sockets = subprocess.check_output(["ss", "-tinpO", f"sport != :{port}"], text=True)
+    sent = re.findall(r"pid=(\d+).*data_segs_out:(\d+)", sockets)
+    return now_s, ticks / os.sysconf("SC_CLK_TCK"), sum(int(count) for pid, count in sent if pid in ours)
+
+
+def _measure(workload, reference, address, seconds):
+    """Return for each rate of a workload: the ratio, both rates, and our CPU ms and round trips per transaction."""
+    theirs = workload(reference, seconds)
+    with ThreadPoolExecutor(1) as pool:
+        run = pool.submit(workload, address, seconds)
+        wait([run], 0.15 * seconds)
+        before = _counters(address)
+        wait([run], 0.7 * seconds)
+        elapsed_s, cpu_s, messages = (
+            now - then for now, then in zip(_counters(address), before, strict=True)
+        )
+        ours = run.result()
+    count = ours[0] * elapsed_s
+    return [
+        (rate / base, rate, base, 1000 * cpu_s / count, messages / 2 / count)
+        for rate, base in zip(ours, theirs, strict=True)
+    ]
+
+
 @contextmanager
 def _deployed(kind, memory_limit):
     """The address of a new deployment."""
@@ -124,23 +169,23 @@ def _distribute(address, keys):
 @click.option("--on", "deployments", multiple=True, type=click.Choice(DEPLOYMENTS), default=DEPLOYMENTS)
 @click.option("--scale", default=10, show_default=True, help="pgbench's, in 100,000 accounts.")
 @click.option("--seconds", default=10, show_default=True, help="Of each run and each warm-up.")
+@click.option("--runs", default=3, show_default=True, help="Their medians are reported.")
 @click.option("--memory-limit", default="4GB", show_default=True, help="The row cache gets an eighth.")
-def oltp(workloads, deployments, scale, seconds, memory_limit):
+def oltp(workloads, deployments, scale, seconds, runs, memory_limit):
     """pgbench and sysbench: duckraft's rate divided by PostgreSQL's."""
     if not (shutil.which("pgbench") and shutil.which("sysbench") and postgresql.is_installed()):
         raise click.ClickException(f"{MISSING}; and `apt install sysbench`")
-    workloads, table = workloads or list(WORKLOADS), {"": list(deployments)}
+    workloads = workloads or list(WORKLOADS)
     with postgresql.private_server() as reference:
         _load(reference, scale, workloads)
         for kind in deployments:
             with _deployed(kind, memory_limit) as address:
                 _load(address, scale, workloads, kind)
                 for name in workloads:
-                    _, theirs, _, ours = (
-                        WORKLOADS[name](one, seconds) for one in (reference, reference, address, address)
-                    )
-                    for row, rate, base in zip((name, "its reports"), ours, theirs, strict=False):
-                        table.setdefault(row, []).append(f"{rate / base:.3f} ({rate:.0f}/{base:.0f})")
-                        click.echo(f"{kind}, {row}: {table[row][-1]}", err=True)
-    for row, cells in table.items():
-        click.echo(f"{row:<12}" + "".join(f"{cell:>22}" for cell in cells))
+                    for one in (reference, address):
+                        WORKLOADS[name](one, seconds)
+                    measured = [_measure(WORKLOADS[name], reference, address, seconds) for _ in range(runs)]
+                    for row, figures in zip((name, "its reports"), zip(*measured, strict=True), strict=False):
+                        ratio, rate, base, cpu_ms, trips = map(statistics.median, zip(*figures, strict=True))
+                        costs = f", {cpu_ms:.2f} ms of CPU, {trips:.1f} round trips" * (row == name)
+                        click.echo(f"{kind}, {row}: {ratio:.3f} ({rate:.0f}/{base:.0f}){costs}")

@@ -60,6 +60,9 @@ class AtPrimary:
             return cast("Session", self._session).execute(sql, parameters, rows, arrow=arrow)
         return self._session.execute(sql, parameters, arrow=arrow)
 
+    def submit(self, batch, arrow=None):
+        return self._session.submit(batch, arrow)
+
     @property
     def takes_rows(self) -> bool:
         return self._node.takes_rows

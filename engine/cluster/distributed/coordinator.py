@@ -16,7 +16,7 @@ from ...commands.ddl.user_types import written_out
 from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
-from ...errors import Error, Notice, SerializationError
+from ...errors import Error, Notice, Reason, SerializationError
 from ...executor.admission import admit
 from ...executor.context import Context
 from ...executor.layout_changes import MovedError
@@ -26,13 +26,13 @@ from ...executor.remote.group_sessions import GroupSessions, groups_of, is_loss,
 from ...executor.remote.session import unknown_outcome
 from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
-from ...gateway.connections.table_locks import CONCURRENT_DDL
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage.rows import HANDED_IN
+from ...tasks import complete
 from ...types import Parameters
 from ..forwarding.destination import DEFINITIONS
 from .connections.fan_out import at_once
@@ -99,7 +99,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
     admit(context, statement)
     statement = statement.in_words(written_out(context.gateway, statement.text))
     transactions = context.connections.transactions
-    if _locks_tables_here(context) and not transactions.open().isolation.sees_anew:
+    if locks_tables_here(context) and not transactions.open().isolation.sees_anew:
         lock_used(context, statement, reads=True)
         if context.gateway.catalog.version != transactions.definitions.admitted_version:
             raise MovedError  # The statement may name other tables by now.
@@ -114,7 +114,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         return Result((), statement.verb)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
         return run_fed(context, statement, parameters)
-    with _guarded(context, sessions, statement, writes=False):
+    with guarded(context, sessions, statement, writes=False):
         if statement.kind in EXPLAINS:
             return explain(context, sessions, found, statement, parameters)
         if (listed := run_listing(context, statement.text, parameters)) is not None:
@@ -142,7 +142,7 @@ def _write(
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
-    if _locks_tables_here(context):
+    if locks_tables_here(context):
         lock_used(context, statement)  # DDL waits for the transaction, as on one server.
         found = schema_changes.settled(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
@@ -152,18 +152,18 @@ def _write(
     transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
     try:
         with (
-            _guarded(context, sessions, statement, writes=True),
+            guarded(context, sessions, statement, writes=True),
             transactions.changing(statement.text) as transaction,
         ):
             result = run_here(statement, parameters)
             if is_outermost:
-                commit_driver.commit_groups(context, sessions, transaction)
+                complete(commit_driver.commit_groups(context, sessions, transaction))
             return result
     finally:
         transactions.is_remote = was_remote
 
 
-def _locks_tables_here(context: Context) -> bool:
+def locks_tables_here(context: Context) -> bool:
     """Whether the transaction locks distributed tables on this node too, and not only in their groups.
 
     One that began on a replica does not: DDL that has locked them here may be waiting for it in a group.
@@ -194,7 +194,7 @@ def _run_in_block(context: Context, statement: Statement, parameters: Parameters
 
 
 @contextmanager
-def _guarded(
+def guarded(
     context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
 ) -> Iterator[None]:
     """Clean up in the groups after an error, and raise what it means to the client: MovedError to start again."""
@@ -223,7 +223,7 @@ def _can_begin_anew(
 ) -> bool:
     """Whether a statement has only found that its tables have moved; then nothing is left of it."""
     # A group refuses a table that DDL has changed since the snapshot, which may be that of this statement alone.
-    is_redefined = isinstance(error, SerializationError) and error.message.startswith(CONCURRENT_DDL)
+    is_redefined = isinstance(error, Error) and error.reason_code is Reason.CONCURRENT_DDL
     if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
         return False
     transaction = context.connections.transactions.current

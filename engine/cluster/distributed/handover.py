@@ -14,9 +14,9 @@ from ...errors import Error, SerializationError
 from ...executor.remote.group_sessions import sessions_of
 from ...gateway.constraints.checks import whole_checks
 from ...gateway.constraints.finder import Finder
-from ...gateway.participants.markers import HANDOVER
 from ...gateway.participants.requests import decoded, encoded
 from ...gateway.results.result import Result
+from ...node_requests import Handover
 from ..forwarding.forwarding import begin_at_primary
 from .remote import attach
 from .routing import needs_handover
@@ -42,7 +42,7 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
     try:
         with sessions.releasing() as secrets:
             at_primary.execute(
-                context, cluster, HANDOVER, [encoded(list(secrets.items()), *state, is_held)]
+                context, cluster, Handover(encoded(list(secrets.items()), *state, is_held))
             ).close()
     except Error as error:  # No savepoint leads back from here.
         raise SerializationError(

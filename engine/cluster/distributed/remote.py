@@ -21,7 +21,7 @@ from ...gateway.connections.carrying import BATCH_ROWS, make_like
 from ...gateway.connections.transport import arrived, leaving
 from ...gateway.participants.instants import with_values
 from ...gateway.participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
-from ...gateway.participants.markers import LOCKED, NUMBERED, REQUEST, TAKES_BATCHES
+from ...gateway.participants.markers import NUMBERED
 from ...gateway.participants.placed_rows import placement_sql
 from ...gateway.participants.requests import decoded, encoded
 from ...gateway.results.lossless import lossless
@@ -31,13 +31,14 @@ from ...gateway.shards.aggregate_states import has_states
 from ...gateway.shards.names import user_table
 from ...gateway.shards.stub_tables import empty_table, numbered_view
 from ...monitoring.recorder import CHANGE, work
-from ...parser.lexer import significant
+from ...node_requests import Call, Execute, Hint
 from ...parser.parameters import parameters_in
 from ...planner.row_numbers import group_and_rowid
 from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.returning import Kept, run_returning
 from ...storage.rows import HANDED_IN, ROWS_NAME
+from ...tasks import complete
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row, quote_identifier
 from .connections import loads
@@ -99,7 +100,7 @@ class RemoteParticipant:
     def _lock_for_streams(self, table: Table) -> None:
         """Take in order the table locks that the groups would take in any order, as a batch streams into them."""
         for group in sorted(table.groups):
-            if self._call(group, "placement", table).endswith(TAKES_BATCHES):
+            if not self._sessions.open_group(group).is_legacy and self._call(group, "takes_batches", table):
                 self._call(group, "lock_table", table, int(Mode.INTENTION_EXCLUSIVE), "wait")
             else:
                 self._call(group, "lock", table, None, False, "wait")
@@ -131,8 +132,8 @@ class RemoteParticipant:
     # Writes
 
     def can_evaluate(self, sql: str) -> bool:
-        if LOCKED in sql or NUMBERED in sql:
-            return False  # A group would take them for the coordinator's.
+        if NUMBERED in sql:
+            return False  # A group would take it for the coordinator's.
         return called_macro(self._context, sql) is None and not calls_sequence(sql)
 
     def execute(
@@ -161,7 +162,7 @@ class RemoteParticipant:
                     if not (is_all and transactions.open().implicit):  # Otherwise the group commits at once.
                         self._enter(group)
                     result = self._run(
-                        group, _marked(text.sql) if is_narrowed else text.sql, parameters, returning=returning
+                        group, self._request(text.sql, parameters, is_locked=is_narrowed), returning=returning
                     )
                 done.rows = result.rowcount
             results.append(result)
@@ -176,10 +177,9 @@ class RemoteParticipant:
             rows = f"SELECT {leaving(write.columns)} FROM ({query})"
             batches = duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS)
             loads.send_ahead(self._sessions, groups, batches)
-        sql = self._sql(write, shard, has_rows=query is not None)
-        parameters, returning = parameters_in(sql, write.parameters), bool(write.returning)
+        request = self._write_request(write, shard, has_rows=query is not None)
         with at_position(None):
-            results = [self._run(group, sql, parameters, returning=returning) for group in groups]
+            results = [self._run(group, request, returning=bool(write.returning)) for group in groups]
         return results[0]
 
     def prepare_load(self, table: Table) -> None:
@@ -201,9 +201,9 @@ class RemoteParticipant:
             groups = _copies(write.table, shard)
             for group in groups:
                 self._enter(group)
-            sql = written_out(self._context.gateway, self._sql(write, shard, has_rows=True))
+            request = self._write_request(write, shard, has_rows=True)
             with at_position(None):
-                count = loads.load(self._sessions, groups, sql, parameters_in(sql, write.parameters), batches)
+                count = loads.load(self._sessions, groups, request, batches)
             for group in groups if count else ():
                 self._sessions.note_write(group)
             return count
@@ -222,19 +222,23 @@ class RemoteParticipant:
         locked = [group for rows in self._targets for group, _ in _keys_by_group(rows)]
         return [group for group in locked if group in table.groups] or table.groups
 
-    def _sql(self, write: Write, shard: int, *, has_rows: bool) -> str:
+    def _write_request(self, write: Write, shard: int, *, has_rows: bool) -> Execute:
         rows = f"(SELECT {arrived(write.columns, {})} FROM {quote_identifier(HANDED_IN)})"
         sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
-        if write.table.shard_key and any(one.keys is not None for one in self._targets):
-            return _marked(sql)  # From this text the group could only lock the whole table.
-        return sql
+        # From this text the group could only lock the whole table.
+        is_locked = bool(write.table.shard_key) and any(one.keys is not None for one in self._targets)
+        return self._request(sql, parameters_in(sql, write.parameters), is_locked=is_locked)
 
-    def _run(self, group: str, sql: str, parameters: Parameters, *, returning: bool) -> Result:
+    def _request(self, sql: str, parameters: Parameters, *, is_locked: bool) -> Execute:
+        hints = Hint.ROWS_LOCKED if is_locked else Hint.NONE
+        return Execute(written_out(self._context.gateway, sql), parameters, hints)
+
+    def _run(self, group: str, request: Execute, *, returning: bool) -> Result:
         """Run DML in a group. Its rows come back as those of a local shard would."""
         sessions, connections = self._sessions, self._context.connections
-        wants, text = connections.wants_exact if returning else None, written_out(self._context.gateway, sql)
+        wants = connections.wants_exact if returning else None
         arrow = lossless if wants is lossless else wants and exactly
-        with closing(sessions.execute(group, text, parameters, arrow=arrow)) as result:
+        with closing(complete(sessions.submit(group, request, arrow=arrow))) as result:
             if wants is None or not result.comes_as_arrow:
                 rows = result.fetchall() if returning else []
             elif wants is lossless:  # Its casts must come before Arrow, so the group has made them.
@@ -318,8 +322,8 @@ class RemoteParticipant:
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
         self._lock_targets()
         self._enter(table.groups[shard])
-        request = [encoded("stream", table.key, astuple(scan))]
-        with closing(self._sessions.execute(table.groups[shard], REQUEST, request, arrow=exactly)) as result:
+        request = Call(encoded("stream", table.key, astuple(scan)))
+        with closing(complete(self._sessions.submit(table.groups[shard], request, arrow=exactly))) as result:
             yield from result.batches() if result.columns else ()
 
     def gather(
@@ -336,9 +340,7 @@ class RemoteParticipant:
     def _call(self, group: str, call: str, table: Table, *arguments: object) -> Any:
         """The answer of a group's local participant (`gateway/participants/requests.py`)."""
         self._enter(group)
-        ((answer,),) = self._sessions.execute(
-            group, REQUEST, [encoded(call, table.key, *arguments)]
-        ).fetchall()
+        answer = complete(self._sessions.value(group, Call(encoded(call, table.key, *arguments))))
         return decoded(answer)[0]
 
     def _enter(self, group: str) -> None:
@@ -352,12 +354,6 @@ def attach(context: Context) -> None:
     """Give a session its participant for distributed tables."""
     if context.connections.remote is None:
         context.connections.remote = RemoteParticipant(context)
-
-
-def _marked(sql: str) -> str:
-    """DML for which a group takes no locks."""
-    verb = significant(sql)[0]
-    return f"{verb.text}{LOCKED}{sql[verb.end :]}"
 
 
 def _copies(table: Table, shard: int) -> Sequence[str]:

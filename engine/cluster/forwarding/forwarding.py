@@ -22,7 +22,7 @@ from ...admin.system_tables.population import fill_system_tables
 from ...catalog.uncommitted import changed_over_groups
 from ...commands import locks
 from ...commands.files.input_files import reading_files
-from ...errors import NotSupportedError, OperationalError, ProgrammingError
+from ...errors import NotSupportedError, OperationalError
 from ...executor import prepared_statements
 from ...executor.context import Context, Handler
 from ...executor.dml.uploaded_rows import handed_in
@@ -30,11 +30,11 @@ from ...executor.privileges import permission
 from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
 from ...executor.remote.session import primary_changed
 from ...executor.row_security.enforcement import secure
-from ...gateway.participants.markers import HANDOVER, REQUEST
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
 from ...gateway.setting_macros import reading_own
+from ...node_requests import Call
 from ...parser.advisory import AdvisoryAction, Scope
 from ...parser.classify import ADMIN_WORDS, BY_NAMES, OF_THE_MOMENT, StatementKind
 from ...parser.consistency import Consistency
@@ -181,7 +181,7 @@ def _run_on_primary(
     is_alone = context.connections.transactions.explicit is None
     if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
         context.at_primary.check()
-    if statement.written == REQUEST and not is_alone and not cluster.is_primary_still(TURN_S):
+    if isinstance(context.request, Call) and not is_alone and not cluster.is_primary_still(TURN_S):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise primary_changed()
     if _is_read(statement):
@@ -337,8 +337,6 @@ def _run_there(
     """
     sql = statement.text
     at_primary, transaction = context.at_primary, context.connections.transactions.explicit
-    if sql in (REQUEST, HANDOVER):  # The primary would take it for this node's own.
-        raise ProgrammingError("only nodes can call this function", sqlstate="42501")
     if statement.kind is StatementKind.ACCESS:
         sql = with_verifiers(sql)
     if statement.kind is StatementKind.LOCK:

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from ...admin.system_tables.population import fill_system_tables
 from ...errors import NotSupportedError
 from ...gateway.columns import insertable_columns
-from ...gateway.participants.markers import LOCKED, is_coordinator
 from ...gateway.results.result import Result
+from ...node_requests import Hint
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
@@ -143,7 +143,7 @@ def _run(
                 " ".join(one.default or "" for one in insertable_columns(gateway, target.table))
             )
         targets = narrowed(context, statement, parameters, targets)
-        if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
+        if Hint.ROWS_LOCKED in context.request.hints:
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
         if may_batch and not connections.row_guards:
             targets = as_batch(context, statement, targets)

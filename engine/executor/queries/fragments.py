@@ -1,8 +1,7 @@
 """Runs the fragments of a distributed query in a group, with less work than a user's statement needs.
 
-The coordinator has checked and planned them, and says so by markers (`gateway/participants/markers.py`). They are valid
-SQL without those, and take the path of any statement where the transaction has written or memory is short.
-Promises: only a coordinator's markers count. A user's statement that another node forwards gains nothing by them.
+The coordinator has checked and planned them, and says so by hints (`engine/node_requests.py`). They take the path of
+any statement where the transaction has written or memory is short.
 """
 
 from __future__ import annotations
@@ -11,20 +10,13 @@ import re
 from typing import TYPE_CHECKING
 
 from ...gateway.participants.markers import (
-    BOUND,
-    BROADCAST,
-    LAST_SCANS,
-    MOVED_ROWS,
     NUMBERED,
-    PLAIN_TYPES,
-    PLANNED,
-    PROFILED,
-    is_coordinator,
 )
 from ...gateway.results.query_start import Opening, exactly, plainly
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import projection_sql
 from ...lazy import regex
+from ...node_requests import Hint, LastScans
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...storage import duck
@@ -41,33 +33,25 @@ if TYPE_CHECKING:
 
     from ...catalog.model import Catalog
 
-_BOUND_QUERY = f"SELECT{PLANNED}{BOUND}"
+_OF_BOUND_PLAN = Hint.BOUND | Hint.MOVED_ROWS
 _QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE moved AS SELECT 1")
 
 _NAME = '(?:"[^"]*")+'
 _PROJECTION = regex(rf"\(SELECT ({_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
 """Or a string or a name, which may contain the text of one. A bound plan has no other kind of quotes."""
-_UNCHANGED_ROWS = regex(
-    rf'{re.escape(MOVED_ROWS)} OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"'
-    rf"({re.escape(BROADCAST)})?"
-)
+_UNCHANGED_ROWS = regex(rf'CREATE OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"')
 _BROADCAST_SHARE = 1 / 16
 """Of its rows, what DuckDB is told that a broadcast has, so that it builds the hash table of a join from them.
 
 It underrates a fact table behind a filtered dimension, and would hash that: TPC-DS query 7 then takes twice as long."""
 
 
-def is_planned(context: Context, sql: str) -> bool:
-    """Whether a coordinator has marked a statement as PLANNED."""
-    return sql.startswith((f"SELECT{PLANNED}", f"HOLD{PLANNED}")) and _is_from_coordinator(context)
-
-
 def recognized(context: Context, statement: Statement) -> Statement:
     """The same statement, which need not be lexed to tell its kind if it is a fragment of a bound plan."""
     sql = statement.written
-    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _is_from_coordinator(context):
+    if not (hints := context.hints_for(sql)) & _OF_BOUND_PLAN:
         return statement
-    return (_CREATE if sql.startswith(MOVED_ROWS) else _QUERY).in_words(sql)
+    return (_CREATE if Hint.MOVED_ROWS in hints else _QUERY).in_words(sql)
 
 
 def run_fragment(context: Context, sql: str) -> Result | None:
@@ -75,25 +59,25 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
     Raises errors.Error.
     """
-    if sql == LAST_SCANS and _is_from_coordinator(context):
+    if isinstance(context.request, LastScans):
         return _last_scans(context)
-    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context, sql):
+    if not (hints := context.hints_for(sql)) & _OF_BOUND_PLAN or not _enter_snapshot(context, sql):
         return None
-    context.connections.keep_profile(is_wanted=sql.endswith(PROFILED))
+    context.connections.keep_profile(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
     if (overlay := context.connections.snapshots.overlay) is not None:
         overlay.show(sql)
         text = sql
     else:
         text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
-    if sql.startswith(MOVED_ROWS):
+    if Hint.MOVED_ROWS in hints:
         # It goes with the snapshot. Tracking a temporary table would take four listings of the catalog.
         ((count,),) = duck.rows(connection, text)
         return _created(count)
     if needs_funnels(context, sql):
         context.connections.keep_profile(is_wanted=False)
         return None
-    is_plain = context.wants_arrow == exactly and sql.startswith(_BOUND_QUERY + PLAIN_TYPES)
+    is_plain = context.wants_arrow == exactly and Hint.PLAIN_TYPES in hints
     context.connections.watch(connection)
 
     def start(query: str) -> Result:
@@ -110,7 +94,12 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
 
     Raises errors.Error.
     """
-    if (found := _UNCHANGED_ROWS.fullmatch(sql)) is None or not _enter_snapshot(context, sql):
+    hints = context.hints_for(sql)
+    if (
+        Hint.MOVED_ROWS not in hints
+        or (found := _UNCHANGED_ROWS.fullmatch(sql)) is None
+        or not _enter_snapshot(context, sql)
+    ):
         return rows
     from ...storage.buffered import BufferedRows, RowBuffer  # Late: it needs Arrow.
 
@@ -120,7 +109,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
     kept = context.moved_rows[1].read(rows)
     if not isinstance(kept, BufferedRows):
         return kept
-    if found[2]:
+    if Hint.BROADCAST in hints:
         kept.reported_share = _BROADCAST_SHARE
     duck.register(context.connections.gateway, found[1], kept)
     return _created(kept.obj.num_rows)
@@ -139,15 +128,11 @@ def over_shards(sql: str, catalog: Catalog) -> str:
     return _PROJECTION.sub(expanded, sql)
 
 
-def _is_from_coordinator(context: Context) -> bool:
-    return bool(context.client.node) and is_coordinator(context.gateway, context.client)
-
-
 def _enter_snapshot(context: Context, sql: str) -> bool:
     """Begin a statement if a coordinator's transaction reads a snapshot and has not written; whether it does."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
-    if transaction is None or transaction.has_written or not _is_from_coordinator(context):
+    if transaction is None or transaction.has_written:
         return False
     if not transactions.snapshots.is_held and transaction.isolation is not Isolation.REPEATABLE_READ:
         return False

@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.connections.reach import reached
-from ...gateway.participants.markers import reads_moved_rows
 from ...gateway.results.query_start import Opening
 from ...gateway.shards.binding import rows_name
+from ...node_requests import Hint
 from ...parser.fingerprint import fingerprint, number_parameters
 from ...parser.parameters import parameters_in
 from ...parser.sequences import draws
@@ -63,7 +63,7 @@ def run_in_room(
     Raises errors.Error.
     """
     gateway, connections = context.gateway, context.connections
-    if reads_moved_rows(sql):
+    if _reads_moved_rows(context, sql):
         read = 0  # No estimate is possible: it is made on another connection, which does not have those rows.
     elif plan.fragments() and not plan.reads_more:
         read = bytes_read(plan, partial(_bytes_of, gateway))
@@ -86,10 +86,14 @@ def run_in_room(
     return _run_funnelled(context, sql, parameters)
 
 
+def _reads_moved_rows(context: Context, sql: str) -> bool:
+    return Hint.PLANNED in context.request.hints and 'temp."move_' in sql
+
+
 def needs_funnels(context: Context, sql: str) -> bool:
     """Whether `run_in_room` would read through funnels for a fragment on a held snapshot. Raises errors.Error."""
     gateway = context.gateway
-    read = 0 if reads_moved_rows(sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
+    read = 0 if _reads_moved_rows(context, sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
     return gateway.shared(_Room).is_short(context.connections, sql, None, read, is_final=True)
 
 

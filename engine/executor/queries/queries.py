@@ -16,6 +16,7 @@ from ...gateway.described_keys import with_key_marks
 from ...gateway.results.query_start import Always, Opening
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql
+from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
@@ -29,7 +30,6 @@ from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .cardinality_feedback import learn_from_run
-from .fragments import is_planned
 from .index_scans import run_narrowed
 from .memory import run_in_room
 from .own_rows import seeing_own
@@ -251,7 +251,7 @@ def _start_over(
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a statement of a shape that is known to need one shard only; None if it is not known."""
-    if is_planned(context, sql):
+    if Hint.PLANNED in context.request.hints:
         return None
     route = _known_route(context, sql, parameters)
     transaction = context.connections.transactions.explicit
@@ -399,7 +399,7 @@ def _planned(
     from ...planner.gather import over_views
     from ...planner.planner import Planned, Shards, plan_query
 
-    if is_planned(context, sql):
+    if Hint.PLANNED in context.request.hints:
         version = context.gateway.catalog.version
         return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers

@@ -17,10 +17,10 @@ from dataclasses import field
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
-from ...gateway.participants.markers import LAST_SCANS
 from ...gateway.services.cluster import SharedReads
 from ...gateway.shards.binding import attached_text
 from ...lazy import dataclass
+from ...node_requests import LastScans
 from ...planner.balancing import Reader
 from ...storage import duck
 from ...storage.operations import Operation, encode
@@ -160,7 +160,7 @@ class Spread:
 
     def _last_scans(self, reader: Reader, shard: int) -> list[str]:
         with closing(
-            self.reads.read(reader.number, self._mark, shard, encode([Operation(LAST_SCANS)]))
+            self.reads.read(reader.number, self._mark, shard, encode([Operation(LastScans.sql)]))
         ) as rows:
             return [text for batch in rows if batch is not None for text in batch.column(0).to_pylist()]
 

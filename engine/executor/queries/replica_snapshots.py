@@ -23,10 +23,10 @@ from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...errors import Error, OperationalError, as_error
-from ...gateway.participants.markers import LAST_SCANS
 from ...gateway.shards.names import use_shard
 from ...gateway.shards.snapshot_start import look
 from ...lazy import dataclass
+from ...node_requests import LastScans
 from ...storage import duck
 from ...storage.operations import Operation, decode
 from ...threads import start_thread
@@ -309,7 +309,7 @@ class _Part:
     def _run(self) -> None:
         try:
             asked = self._asked
-            if asked.sql == LAST_SCANS:
+            if asked.sql == LastScans.sql:
                 asked = Operation("SELECT unnest(CAST(? AS VARCHAR[]))", [scans_answer(self._connection)])
             for operation in self._before:
                 duck.execute(self._connection, operation.sql, operation.parameters)

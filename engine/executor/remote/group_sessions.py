@@ -9,17 +9,19 @@ Leaves to others: what is sent there, and the commit of what several groups have
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from ... import interruption
 from ...errors import Error, InternalError, NotSupportedError, OperationalError
-from ...gateway.participants.markers import OVER_VIEWS, PLANNED, marked
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
+from ...node_requests import Begin, End, Execute, Hint, Prepare, Request, Snapshot
+from ...parser.isolation import Isolation
 from ...retry import Retry
 from ...storage.rows import HANDED_IN
+from ...tasks import BLOCKING, Task, complete, complete_all
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
 from .. import fencing
@@ -35,7 +37,6 @@ if TYPE_CHECKING:
     from ...gateway.services.groups import Groups, GroupSession
     from ..context import Context
 
-T = TypeVar("T")
 
 _READ_ONLY = "default_transaction_read_only"
 """Enforced by the coordinator alone, which knows whether BEGIN READ WRITE has overridden it."""
@@ -60,7 +61,7 @@ class GroupSessions:
         self._node = node
         self._fence = fencing.SETTING if node is None else fencing.SWITCHES
         """This setting has a group refuse what this node has planned by outdated definitions."""
-        self._hold_markers = ""
+        self._snapshot_hints = Hint.NONE
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
@@ -136,21 +137,48 @@ class GroupSessions:
         remote = self._sessions[group] = RemoteSession(connection)
         return remote
 
+    def _opened(self, group: str) -> Task[PrimarySession]:
+        """Do `open`, without a thread if nothing has to be sent."""
+        remote = self._sessions.get(group)
+        if (
+            remote is None
+            or group == HOME
+            or group in self._adopted
+            or not self._settings().items() <= remote.settings.items()
+            or self._new_fence(group, remote)
+            or remote.connection.closed
+        ):
+            yield BLOCKING
+            return self.open(group)
+        self._note_use(group)
+        return remote.connection
+
     def _configure(self, group: str, remote: RemoteSession) -> None:
+        remote.configure(self._settings(), self._setting_sql)
+        self._note_use(group)
+        if setting := self._new_fence(group, remote):
+            self.planned.check()  # The node may have caught up since the statement was planned.
+            remote.configure({self._fence: setting}, self._setting_sql)
+            if group in self._begun:
+                self._told_within.add(group)
+
+    def _note_use(self, group: str) -> None:
         if self._node is None:
             self.used_last[group] = None
+        self.planned.check_if_moved()
+        self._context.connections.on_interrupt.add(self.stop)
+
+    def _settings(self) -> dict[str, Setting]:
         wanted = settings(self._context) | self.own_settings
         wanted.pop(_READ_ONLY, None)
-        remote.configure(wanted, self._setting_sql)
-        self.planned.check_if_moved()
-        if self.planned.tables or (self._node is None and self._fence in remote.settings):
-            setting = (f"SET {self._fence} = {self._fence_value(group)}", None)
-            if remote.settings.get(self._fence) != setting:
-                self.planned.check()  # The node may have caught up since the statement was planned.
-                remote.configure({self._fence: setting}, self._setting_sql)
-                if group in self._begun:
-                    self._told_within.add(group)
-        self._context.connections.on_interrupt.add(self.stop)
+        return wanted
+
+    def _new_fence(self, group: str, remote: RemoteSession) -> Setting | None:
+        """Return the fence that a session still has to be told, if any."""
+        if not self.planned.tables and (self._node is not None or self._fence not in remote.settings):
+            return None
+        setting = (f"SET {self._fence} = {self._fence_value(group)}", None)
+        return None if remote.settings.get(self._fence) == setting else setting
 
     def _setting_sql(self, name: str, setting: Setting) -> str:
         with self._using_gateway:
@@ -187,15 +215,15 @@ class GroupSessions:
             self._at[node] = GroupSessions(self._context, self._groups, self, node)
         return self._at[node]
 
-    def begin(self, group: str, modes: str) -> None:
-        """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
+    def begin(self, group: str, isolation: Isolation) -> None:
+        """Begin a transaction there, unless one is open. Raises errors.Error."""
         if group not in self._begun:
-            self._begin_by(group, f"BEGIN {modes}")
+            complete(self._begin_by(group, Begin(isolation.value)))
 
-    def _begin_by(self, group: str, sql: str) -> Sequence[Sequence[object]]:
-        """Run a statement that begins a transaction there, and return its rows. Raises errors.Error."""
+    def _begin_by(self, group: str, request: Request) -> Task[Sequence[Sequence[object]]]:
+        """Send a request that begins a transaction there, and return its rows. Raises errors.Error."""
         try:
-            rows = self.execute(group, sql, is_harmless=True).fetchall()
+            rows = (yield from self.submit(group, request, is_harmless=True)).fetchall()
         except BaseException:
             # It may have failed or been cancelled after it had begun one, which later statements would run in.
             remote = self._sessions.get(group)
@@ -231,9 +259,9 @@ class GroupSessions:
         self._adopted.add(group)
 
     def lend(self, *, is_over_views: bool = False) -> GroupSessions:
-        """Return other sessions for one result, until `give_back`. is_over_views: as the marker OVER_VIEWS says."""
+        """Return other sessions for one result, until `give_back`. is_over_views: as `Hint.OVER_VIEWS` says."""
         lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
-        lent._hold_markers = PLANNED + OVER_VIEWS * is_over_views
+        lent._snapshot_hints = Hint.PLANNED | Hint.OVER_VIEWS if is_over_views else Hint.PLANNED
         return lent
 
     def give_back(self, lent: GroupSessions) -> None:
@@ -252,23 +280,63 @@ class GroupSessions:
         *,
         arrow: WantsArrow | None = None,
         is_harmless: bool = False,
+        hints: Hint = Hint.NONE,
     ) -> Result:
-        """Run a statement at the group's primary, if need be at the next one. Raises errors.Error.
-
-        is_harmless: whether it may be sent again when nobody knows what became of it.
-        """
-        if self._node is not None:
-            return self.open(group).execute(sql, parameters, arrow=arrow)
-        return self._at_primary(
-            group,
-            lambda session: session.execute(sql, parameters, arrow=arrow),
-            is_harmless=is_harmless,
-            reads_rows=HANDED_IN in sql,
+        """As `submit`, for a statement, in this thread."""
+        return complete(
+            self.submit(group, Execute(sql, parameters, hints), arrow=arrow, is_harmless=is_harmless)
         )
 
-    def begin_load(self, group: str, sql: str, parameters: Parameters) -> None:
+    def submit(
+        self,
+        group: str,
+        request: Request,
+        *,
+        begin: Begin | None = None,
+        arrow: WantsArrow | None = None,
+        is_harmless: bool = False,
+    ) -> Task[Result]:
+        """Run a request at the group's primary, if need be at the next one. Raises errors.Error.
+
+        begin: goes ahead of it unless a transaction is open there. is_harmless: whether it may be sent again when its
+        outcome is unknown.
+        """
+        retry: Retry | None = None
+        while True:
+            session = yield from self._opened(group)
+            batch = [request] if begin is None or group in self._begun else [begin, request]
+            try:
+                try:
+                    return (yield from session.submit(batch, arrow))
+                except BaseException as error:
+                    if batch[1:] and not isinstance(error, Error):
+                        session.close()  # Nobody will learn whether the transaction has begun.
+                    raise
+                finally:
+                    if batch[1:] and session.in_transaction:
+                        self._begun.add(group)
+            except OperationalError as error:
+                yield BLOCKING
+                retry = retry or Retry(_TIMEOUT_S)
+                if self._node is not None:
+                    raise
+                self._before_retry(
+                    group,
+                    error,
+                    retry,
+                    is_harmless=is_harmless or len(batch) > 1,
+                    reads_rows=HANDED_IN in request.sql,
+                )
+
+    def begin_load(self, group: str, request: Execute) -> None:
         """As `GroupSession.begin_load`, at the group's primary."""
-        self._at_primary(group, lambda session: session.begin_load(sql, parameters), reads_rows=True)
+        retry = Retry(_TIMEOUT_S)
+        while True:
+            session = self.open_group(group)
+            try:
+                return session.begin_load(request)
+            except OperationalError as error:
+                self._before_retry(group, error, retry, is_harmless=False, reads_rows=True)
 
     def end_load(self, group: str) -> int:
         """As `GroupSession.end_load`. Not by `open`, whose statements would abort the load."""
@@ -279,26 +347,24 @@ class GroupSessions:
             self._check_loss(group, session, error, is_harmless=False)
             raise
 
-    def _at_primary(
-        self, group: str, call: Callable[[GroupSession], T], *, is_harmless: bool = False, reads_rows: bool
-    ) -> T:
-        """reads_rows: whether it needs rows that were handed in, which another session would not have."""
-        retry = Retry(_TIMEOUT_S)
-        while True:
-            session = self.open_group(group)
-            try:
-                return call(session)
-            except OperationalError as error:
-                if (version := fencing.version_told(error)) is not None:
-                    confirm(self._context, group, version)
-                    self._sessions[group].forget(self._fence)
-                    if not retry.is_over:
-                        continue
-                was_lost = self._check_loss(group, session, error, is_harmless=is_harmless)
-                if not (is_refusal(error) or was_lost) or reads_rows or retry.is_over:
-                    raise
-            session.close()
-            retry.pause()
+    def _before_retry(
+        self, group: str, error: Error, retry: Retry, *, is_harmless: bool, reads_rows: bool
+    ) -> None:
+        """Return when a request that has failed can be sent again, or raise what its error means.
+
+        reads_rows: whether it needs rows that were handed in, which another session would not have.
+        """
+        remote = self._sessions[group]
+        if error.catalog_version is not None:
+            confirm(self._context, group, error.catalog_version)
+            remote.forget(self._fence)
+            if not retry.is_over:
+                return
+        was_lost = self._check_loss(group, remote.connection, error, is_harmless=is_harmless)
+        if not (is_refusal(error) or was_lost) or reads_rows or retry.is_over:
+            raise error
+        remote.connection.close()
+        retry.pause()
 
     def _check_loss(self, group: str, session: PrimarySession, error: Error, *, is_harmless: bool) -> bool:
         """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
@@ -309,8 +375,8 @@ class GroupSessions:
             raise unknown_outcome(error, "40003") from None
         return was_lost
 
-    def end(self, group: str, sql: str) -> None:
-        """End the transaction there by this statement. Raises errors.Error; it is over in any case."""
+    def end(self, group: str, request: End | Prepare) -> Task[None]:
+        """End the transaction there. Raises errors.Error; it is over in any case."""
         self._begun.discard(group)
         self.changed.discard(group)
         self.still.discard(group)
@@ -321,7 +387,7 @@ class GroupSessions:
         if session.closed:
             raise primary_changed(group)
         try:
-            result = session.execute(sql)
+            result = yield from session.submit([request])
             result.close()
         except BaseException as error:
             if session.in_transaction:  # It was stopped before it had an effect.
@@ -331,21 +397,26 @@ class GroupSessions:
             if isinstance(error, Error) and error.sqlstate == "08006":
                 raise unknown_outcome(error, "08007") from None
             raise
-        self._sessions[group].drop_temporary_tables()
-        if (
-            result.tag == "ROLLBACK" != sql
-        ):  # COMMIT and PREPARE TRANSACTION also end a failed transaction so.
+        if self._sessions[group].temporary_tables:
+            yield BLOCKING
+            self._sessions[group].drop_temporary_tables()
+        # COMMIT and PREPARE TRANSACTION also end a failed transaction with this tag.
+        if result.tag == "ROLLBACK" != request.sql:
             raise OperationalError(
                 f"transaction failed in replication group {quote_identifier(group)} and was rolled back",
                 sqlstate="40000",
                 hint="Retry the transaction.",
             )
 
+    def abort(self, group: str) -> Task[None]:
+        """Roll back the transaction in a group, if one is open there. This never raises."""
+        if group in self._begun:
+            with suppress(Error):
+                yield from self.end(group, End(commits=False))
+
     def roll_back(self, groups: Iterable[str] | None = None) -> None:
         """Undo the transaction in these groups, or for None in all. One that cannot be reached does so by itself."""
-        for group in self.begun if groups is None else self.begun.intersection(groups):
-            with suppress(Error):
-                self.end(group, "ROLLBACK")
+        complete_all([self.abort(group) for group in (self.begun if groups is None else groups)])
         if groups is None:
             self.read_by.clear()
             for there in self._at.values():
@@ -362,18 +433,15 @@ class GroupSessions:
         else:
             remote.drop_temporary_tables()
 
-    def hold(self, group: str, duration_ms: int) -> Sequence[str]:
-        """Begin a transaction there that sees what is there now, and have commits wait for so long.
+    def snapshot(self, group: str, pause_ms: int) -> Task[Sequence[str]]:
+        """Send a `Snapshot`, whose transaction takes the place of an open one. Raises errors.Error."""
+        yield from self.abort(group)
+        rows = yield from self._begin_by(group, Snapshot(pause_ms, self._snapshot_hints))
+        return [str(row[0]) for row in rows]
 
-        It takes the place of an open one. Gives the names of what is prepared there. Raises errors.Error.
-        """
-        self.roll_back([group])
-        sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
-        return [str(row[0]) for row in self._begin_by(group, marked(sql, self._hold_markers))]
-
-    def let_go(self, group: str) -> bool:
-        """Let commits there go on. Whether none has begun since `hold`. Raises errors.Error."""
-        return bool(self.execute(group, "HOLD COMMITS FOR 0 MILLISECONDS").fetchall()[0][0])
+    def value(self, group: str, request: Request, *, is_harmless: bool = False) -> Task[Any]:
+        """Return the only value in the result of a request. Raises errors.Error."""
+        return (yield from self.submit(group, request, is_harmless=is_harmless)).fetchall()[0][0]
 
     def stop(self) -> None:
         """Stop what runs there. Any thread may call it."""

@@ -19,8 +19,10 @@ from ... import interruption
 from ...errors import Error, InterfaceError, OperationalError
 from ...gateway.results.query_start import Always
 from ...gateway.results.result import Result
+from ...node_requests import Handover
 from ...parser.consistency import Consistency
 from ...storage.returning import texts
+from ...tasks import complete
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
 from .failover_wait import TURN_S, is_refusal, refusal
@@ -94,7 +96,7 @@ class AtPrimary:
         self,
         context: Context,
         cluster: Cluster,
-        sql: str,
+        sql: str | Handover,
         parameters: Parameters = None,
         *,
         is_harmless: bool = False,
@@ -108,7 +110,11 @@ class AtPrimary:
         wants = context.wants_returned
         if wants is not None and not (isinstance(wants, Always) and not wants.types):
             wants = texts
-        run = partial(session.execute, sql, parameters, arrow=wants)
+        run = (
+            partial(session.execute, sql, parameters, arrow=wants)
+            if isinstance(sql, str)
+            else partial(complete, session.submit([sql]))
+        )
         result = self._judging(run, is_harmless=is_harmless)
         if self.transaction is None and not is_harmless:
             interruption.note_commit(is_stoppable=result.streaming)

@@ -80,6 +80,11 @@ class Beside:
                     _undo(connection, change, _full(place))
         self.forget(connection, mark)
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is nothing to undo or forget."""
+        return not self._changes
+
     def forget(self, connection: duck.Connection, mark: int = 0) -> None:
         """What was done since a mark stays as it is now."""
         while len(self._changes) > mark:

@@ -16,6 +16,7 @@ from ... import interruption
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, joined
+from ...tasks import BLOCKING, Task
 from ...transactions import prepared as stored
 from ...transactions.distributed.names import PREFIX
 from ...transactions.pinned_parts import Bodies
@@ -34,9 +35,11 @@ class Preparing:
     def __init__(self, transactions: SessionTransactions) -> None:
         self._transactions = transactions
 
-    def prepare(self, name: str, owner: Owner) -> bool:
+    def prepare(self, name: str, owner: Owner) -> Task[bool]:
         """Prepare the open transaction; False if it had failed. It is rolled back then, and also by errors.Error."""
         own = self._transactions
+        if not own.is_in_memory or not own.open().keeps_definitions:
+            yield BLOCKING
         transaction = own.explicit
         if transaction is None or transaction.state is not State.ACTIVE:
             own.roll_back()
@@ -54,7 +57,7 @@ class Preparing:
                 own.shared.prepared.give_up(prepared)
             raise
         try:
-            self._keep(prepared, owner)
+            yield from self._keep(prepared, owner)
         finally:
             own.definitions.settle()
         return True
@@ -71,7 +74,7 @@ class Preparing:
         writer.is_open = False
         own.shared.staged.add(transaction.id, writer.number, connection, is_large=writer.is_large)
 
-    def _keep(self, prepared: Prepared, owner: Owner) -> None:
+    def _keep(self, prepared: Prepared, owner: Owner) -> Task[None]:
         """Commit what is kept of a transaction, which is in no session any more. Raises errors.Error."""
         own, transaction = self._transactions, prepared.transaction
         registry = own.shared.prepared
@@ -83,9 +86,11 @@ class Preparing:
             is_large = any(writer.is_large for writer in changed)
             by_reference = is_large and own.shared.wal is not None and registry.may_log_once()
             numbers = head.shards if by_reference else (head.home,)
+            if is_large or not registry.has_tables(numbers):
+                yield BLOCKING
             with (
                 registry.tables_on(numbers) as lacking,
-                own.changing("PREPARE TRANSACTION", waits=False) as keeping,
+                own.implicit("PREPARE TRANSACTION", waits=False) as keeping,
             ):
                 keeping.is_counted = False
                 keeping.modes = {*head.modes, stored.ON_MOST_NODES}
@@ -104,6 +109,7 @@ class Preparing:
                 # After it has writes: from then on, a failover aborts `keeping` itself.
                 if prepared.is_lost:
                     raise SerializationError("transaction aborted: another node has become the primary")
+                yield from own.commit_implicit(keeping)
             if not is_large and all(writer.rows for writer in changed):
                 prepared.write_sets = {writer.number: writer.rows for writer in changed if writer.rows}
         except BaseException as error:
@@ -122,30 +128,34 @@ class Preparing:
         transaction.committed = True
         registry.keep(prepared, head)
 
-    def end(self, name: str, may_end: Callable[[Owner], bool], *, commits: bool) -> None:
+    def end(self, name: str, may_end: Callable[[Owner], bool], *, commits: bool) -> Task[None]:
         """Commit or roll back a prepared transaction. Raises errors.Error."""
         own = self._transactions
         registry = own.shared.prepared
         with registry.ending(name, may_end) as (prepared, head):
             try:
-                self._end(prepared, head, commits=commits)
+                yield from self._end(prepared, head, commits=commits)
             except Error as error:
                 # In a cluster the replay commits it if it is committed after all.
                 prepared.is_lost = own.shared.cluster_log is not None and not error.outcome_known
                 raise
-        if own.shared.definitions is not None:
+        catalog = own.shared.catalog()
+        if own.shared.definitions is not None and catalog is not None and catalog.uncommitted is not None:
+            yield BLOCKING
             with suppress(Error):  # The next change tries again.
                 own.shared.definitions.settle()
         if not commits:
             own.shared.count("rolled back")
 
-    def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> None:
+    def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> Task[None]:
         own = self._transactions
         registry = own.shared.prepared
         # A change stream finds the parts of a distributed transaction by its name.
         is_marked = commits and head.name.startswith(PREFIX) and own.shared.has_subscribers()
         marks = [Operation(CAPTURED, [*PREPARED_TABLE, [(-1, head.name)]])] if is_marked else []
-        with self._pinned(head) as pinned, own.changing("", waits=False) as ending:
+        if prepared.write_sets is None:
+            yield BLOCKING
+        with self._pinned(head) as pinned, own.implicit("", waits=False) as ending:
             ending.on_committed = partial(registry.end, prepared)
             ending.modes = {*head.modes, stored.ON_MOST_NODES}
             ending.is_counted = commits
@@ -163,6 +173,7 @@ class Preparing:
                     for mark in marks:
                         writers[head.home].record(mark)
             registry.check(prepared)
+            yield from own.commit_implicit(ending)
 
     @contextmanager
     def _pinned(self, head: Head) -> Iterator[Mapping[int, Bodies | None]]:

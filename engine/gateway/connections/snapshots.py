@@ -173,6 +173,11 @@ class SessionSnapshots:
         return bool(self._held)
 
     @property
+    def is_idle(self) -> bool:
+        """Whether no connection of the session has a snapshot."""
+        return not self._held and self._reading is None
+
+    @property
     def is_open(self) -> bool:
         """Whether the connection to the gateway is in a DuckDB transaction: no other one sees what is made on it."""
         return self.is_held or self._reading is self._connections.gateway

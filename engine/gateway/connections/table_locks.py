@@ -15,16 +15,13 @@ from collections.abc import Callable, Set
 from functools import cached_property
 
 from ...catalog.uncommitted import Key
-from ...errors import SerializationError
+from ...errors import Reason, SerializationError
 from ...lazy import dataclass
 from ...transactions.locks import Mode, Resource, relation
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import CATALOG
 
 Lock = tuple[Resource, Mode]
-
-CONCURRENT_DDL = "could not serialize access due to concurrent DDL"
-"""The beginning of the message for a table that is newer than the snapshot."""
 
 
 @dataclass(frozen=True)
@@ -79,7 +76,7 @@ def check_not_redefined(transaction: Transaction, uses: FindUses) -> None:
     """Raise SerializationError if DDL has changed an object of the statement since the transaction's snapshot."""
     if transaction.redefined and (stale := transaction.redefined.intersection(uses().keys)):
         raise SerializationError(
-            f'{CONCURRENT_DDL} on "{min(stale)[1]}"',
+            f'could not serialize access due to concurrent DDL on "{min(stale)[1]}"',
             detail="The object was created, altered or dropped after the transaction took its snapshot.",
             hint="Retry the transaction.",
-        )
+        ).because(Reason.CONCURRENT_DDL)

@@ -56,9 +56,9 @@ class TransactionLimits:
         self._whole: _Timer | None = None
         self._idle: _Timer | None = None
 
-    def enter(self, running: Running | None) -> bool:
-        """The session begins to run a statement. running: None for one that must not wait; then False if it would."""
-        if not self._calls.acquire(running is not None):
+    def enter(self, running: Running | None, *, waits: bool) -> bool:
+        """Begin to run a statement, or return False in place of a wait. running: None if it cannot be canceled."""
+        if not self._calls.acquire(waits):
             return False
         self._running = running
         if self._idle is not None:

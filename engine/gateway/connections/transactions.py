@@ -27,6 +27,7 @@ from ...monitoring.recorder import note_phases
 from ...parser.isolation import Isolation
 from ...storage import duck
 from ...storage.settings import Settings
+from ...tasks import Task, complete
 from ...transactions import key_map
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.locks import Resource
@@ -120,6 +121,25 @@ class SessionTransactions:
 
     def commit(self) -> bool:
         """COMMIT: whether the changes were made; a transaction that has failed is rolled back. Raises errors.Error."""
+        return complete(self.commit_task())
+
+    @property
+    def is_in_memory(self) -> bool:
+        """Whether a transaction is open that can commit or be prepared without DuckDB."""
+        transaction = self.explicit
+        return (
+            transaction is not None
+            and transaction.state is State.ACTIVE
+            and transaction.failure is None
+            and transaction.isolation.sees_anew
+            and self.definitions.transaction is None
+            and not (transaction.writers or transaction.defines or self.keys.state().waiting)
+            and self.snapshots.is_idle
+            and self.beside.is_empty
+        )
+
+    def commit_task(self) -> Task[bool]:
+        """Do `commit` as a task. The caller is in a thread, unless the transaction `is_in_memory`."""
         transaction = self.explicit
         if transaction is None:
             return False
@@ -131,7 +151,7 @@ class SessionTransactions:
             self.write_sets.finish()
             self._finish_checks(transaction)
             with self.definitions.committing(transaction):
-                self._commit(transaction)
+                yield from self._commit(transaction)
         except BaseException:
             with suppress(Error):
                 self.roll_back()
@@ -179,10 +199,10 @@ class SessionTransactions:
         transaction.state = State.COMMITTING
         self.current = None
 
-    def _commit(self, transaction: Transaction) -> None:
+    def _commit(self, transaction: Transaction) -> Task[None]:
         """Commit, and tell those who count how long each phase of it took. Raises errors.Error."""
         try:
-            self.shared.commit(transaction)
+            yield from self.shared.commit_task(transaction)
         finally:
             note_phases(transaction.phases)
 
@@ -322,7 +342,7 @@ class SessionTransactions:
         check_not_redefined(transaction, uses)
 
     def try_lock_tables(self, uses: Uses, is_current: Callable[[], bool]) -> bool:
-        """Lock tables in the transaction of BEGIN if that needs no wait, and return whether they are locked.
+        """Lock tables in the open transaction if that needs no wait, and return whether they are locked.
 
         is_current: whether the catalog is still one that has no uncommitted DDL, and that the statement was planned by.
         """
@@ -435,16 +455,26 @@ class SessionTransactions:
         if self.current is not None:
             yield self.current
             return
+        with self.implicit(statement, waits=waits) as transaction:
+            yield transaction
+            complete(self.commit_implicit(transaction))
+
+    def commit_implicit(self, transaction: Transaction) -> Task[None]:
+        """Commit a transaction inside the block of `implicit`. Raises errors.Error."""
+        if transaction.has_written:
+            self.write_sets.finish()
+            self._reserve_sequences(transaction)
+        yield from self._commit(transaction)
+
+    @contextmanager
+    def implicit(self, statement: str, *, waits: bool) -> Iterator[Transaction]:
+        """Begin a transaction for one statement, and roll it back unless the block has committed it."""
         interruption.go_on()
         transaction = self.current = self.shared.begin(
             self.session, read_only=self.default_read_only, implicit=True, statement=statement, waits=waits
         )
         try:
             yield transaction
-            if transaction.has_written:
-                self.write_sets.finish()
-                self._reserve_sequences(transaction)
-            self._commit(transaction)
         finally:
             self.current = None
             if transaction.state is State.ACTIVE:

@@ -2,7 +2,7 @@
 
 Writes travel as SQL. These are the calls that SQL cannot express: locks without a write, and scans of the rows that a
 transaction has inserted. To the coordinator the group is one shard, so each call here covers all local shards.
-A request is `markers.REQUEST` with one parameter: the name of the call, the table and the arguments, as one value.
+A request is a `node_requests.Call` with the name of the call, the table and the arguments, as one value.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from ..shards.declarations import declared_constraints, local_constraints
 from ..shards.names import shard_table
 from .interface import Mark, Scan, Scans, ValueWait
 from .local import LocalParticipant
-from .markers import TAKES_BATCHES
 from .placed_rows import placement_sql
 from .unique_checks import takes_batches
 
@@ -111,7 +110,10 @@ class _Part:
             return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
-        return placement_sql(self._table) + TAKES_BATCHES * takes_batches(self._gateway, self._table)
+        return placement_sql(self._table)
+
+    def takes_batches(self) -> bool:
+        return takes_batches(self._gateway, self._table)
 
     def mark(self) -> Mark:
         return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())

@@ -13,7 +13,9 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from ...lazy import dataclass
+from ...node_requests import Request
 from ...parser.consistency import Consistency
+from ...tasks import Task
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -104,6 +106,13 @@ class PrimarySession(Protocol):
 
     def execute(self, sql: str, parameters: Parameters = None, *, arrow: WantsArrow | None = None) -> Result:
         """Run one statement there. Raises errors.Error; `outcome_known` is false if the connection was lost."""
+        ...
+
+    def submit(self, batch: Sequence[Request], arrow: WantsArrow | None = None) -> Task[Result]:
+        """Run requests there in one round trip, as `Session.submit` does. Raises as `execute`.
+
+        Unless the task has moved to a thread, its result can be read without a wait.
+        """
         ...
 
     @property

@@ -11,11 +11,11 @@ from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from ...lazy import dataclass
+from ...node_requests import Execute
 from .cluster import PrimarySession
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
-    from ...types import Parameters
     from .sessions import Client
 
 
@@ -48,18 +48,21 @@ class Offer:
 class GroupSession(PrimarySession, Protocol):
     """A session on the database of a group."""
 
-    def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
+    is_legacy: bool
+    """Whether the node runs release 4ef8a8df or an earlier one."""
+
+    def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
         """Run a query, and keep its rows there until the next offer, or the end of the transaction.
 
         is_dealt: as `cluster/distributed/queries/shuffle_source.py` has it. Raises errors.Error.
         """
         ...
 
-    def take(self, sql: str, offers: Sequence[Offer], part: int) -> None:
+    def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
         """Run a statement that reads a part of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
         ...
 
-    def begin_load(self, sql: str, parameters: Parameters) -> None:
+    def begin_load(self, request: Execute) -> None:
         """Start a statement that reads the rows handed in so far, and all that follow. Raises errors.Error.
 
         Handing in None, or any statement, aborts it.

@@ -169,6 +169,11 @@ class SessionSettings:
             if name != ROLE and (name not in KNOWN or not KNOWN[name].is_fixed):
                 self.reset(name)
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether the open transaction has set nothing."""
+        return not self._before
+
     def end_transaction(self, *, committed: bool) -> None:
         """The transaction has ended: what it set is kept, or goes. Raises errors.Error."""
         before, after = self._before, self._after

@@ -1,30 +1,39 @@
-"""One moment over several groups, so that a query sees each transaction in all of them or in none.
+"""This protocol takes a snapshot of several groups that shows each transaction in all of them or in none.
 
-All groups hold their commits while the reader looks at one after the other. What is prepared may be decided already,
-and be committed in some groups: that is finished first, whoever coordinates it, and all are looked at again.
-Promises: what was acknowledged before is seen, and nothing without what it could know of.
+Each group takes its own snapshot, and then each confirms that no commit has begun since. All snapshots were therefore
+current at one moment. A prepared transaction may be decided already, and committed in some groups: it is finished
+first, whoever coordinates it. The snapshot shows all that was acknowledged before, and nothing without its causes.
+
+The first attempt asks all groups in parallel and delays no commit. If a group is too busy for that, further attempts
+pause commits from a group's snapshot to its confirmation, for a limited time. A slow group does not prolong the pauses
+of the others: none begins until every group has answered once, and slow groups are then asked first.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from ...errors import Error, LockTimeoutError
 from .names import PREFIX, decider_of
-from .steps import End, Hold, IsDecided, LetGo, RollBack, Steps
+from .steps import End, Hold, IsDecided, LetGo, RollBack, Steps, Together
 
-_TRIES = 5
+_ATTEMPTS = 7
 
 
-def cut(groups: Sequence[str]) -> Steps[None]:
-    """Begin a transaction in each of these groups, all of which see the same moment. Raises errors.Error."""
-    ordered = sorted(groups)  # As everybody does: two readers who wait for each other would wait for long.
-    for _ in range(_TRIES):
+def cut(groups: Sequence[str], slow: Collection[str] = ()) -> Steps[None]:
+    """Begin a transaction in each of these groups, all of which see the same moment. Raises errors.Error.
+
+    slow: the caller adds groups to it as it measures their answers.
+    """
+    for attempt in range(_ATTEMPTS):
+        # Otherwise by name, because readers that pause groups in different orders wait for each other.
+        ordered = sorted(groups, key=lambda group: (group not in slow, group))
         try:
-            while (yield from _finish_decided((yield from _look(ordered)))):
-                pass
-            if (yield from _let_go(ordered)):
+            is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
+            while is_outdated and attempt:
+                is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
+            if (yield from _let_go(ordered)) and not is_outdated:
                 return
         except Error as error:
             with suppress(Error):
@@ -35,18 +44,23 @@ def cut(groups: Sequence[str]) -> Steps[None]:
                 raise
         yield from _roll_back(ordered)
     raise LockTimeoutError(
-        f"could not take a consistent snapshot of replication groups {', '.join(ordered)}: one of them is "
+        f"could not take a consistent snapshot of replication groups {', '.join(sorted(groups))}: one of them is "
         "responding too slowly"
     )
 
 
-def _look(groups: Sequence[str]) -> Steps[Sequence[tuple[str, str]]]:
-    """Have all groups hold their commits and show what is there. What is prepared, as (name, group)."""
-    prepared: list[tuple[str, str]] = []
-    for group in groups:
-        names: Sequence[str] = yield Hold(group)
-        prepared += [(name, group) for name in names if name.startswith(PREFIX)]
-    return prepared
+def _look(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]]]:
+    """Have all groups take their snapshots, and return what is prepared, as (name, group)."""
+    holds = [Hold(group, attempt) for group in groups]
+    answers: list[Sequence[str]] = [] if attempt else (yield Together(holds))
+    for hold in holds if attempt else ():
+        answers += [(yield hold)]
+    return [
+        (name, group)
+        for group, names in zip(groups, answers, strict=True)
+        for name in names
+        if name.startswith(PREFIX)
+    ]
 
 
 def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
@@ -61,13 +75,9 @@ def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
 
 
 def _let_go(groups: Sequence[str]) -> Steps[bool]:
-    """Whether no commit was faster in any of them."""
-    is_whole = True
-    for group in groups:
-        is_whole &= yield LetGo(group)
-    return is_whole
+    """Return whether no commit has begun in any of them."""
+    return all((yield Together([LetGo(group) for group in groups])))
 
 
 def _roll_back(groups: Sequence[str]) -> Steps[None]:
-    for group in groups:
-        yield RollBack(group)
+    yield Together([RollBack(group) for group in groups])

@@ -11,7 +11,7 @@ Leaves to others: asking (`cluster/distributed/connections/step_requests.py`; in
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from typing import Any, TypeVar
 
 from ...lazy import dataclass
@@ -88,10 +88,12 @@ class Refuse:
 class Hold:
     """Let no commit begin from now on, but of what is prepared, and begin a transaction that sees what is there.
 
-    One that is held sees what is there now. Gives the names of what is prepared.
+    One that is held sees what is there now. Gives the names of what is prepared. Each attempt may pause commits for
+    longer. Attempt 0 pauses none, and may fail with LockTimeoutError instead.
     """
 
     group: str
+    attempt: int = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,4 +104,13 @@ class LetGo:
 
 
 Ask = Note | Prepare | Commit | Vote | RollBack | End | IsDecided | Refuse | Hold | LetGo
-Steps = Generator[Ask, Any, Answered]
+
+
+@dataclass(frozen=True, slots=True)
+class Together:
+    """Ask different groups in parallel. Gives their answers, or the first error when all have ended."""
+
+    asks: Sequence[Ask]
+
+
+Steps = Generator[Ask | Together, Any, Answered]

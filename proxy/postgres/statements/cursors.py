@@ -136,6 +136,11 @@ class Cursors:
             cursor.result.close()
         self._open.clear()
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no cursor is open."""
+        return not self._open
+
     def end_transaction(self, *, committed: bool) -> None:
         """The transaction has ended, and with it the cursors that do not hold or that it has not committed."""
         for name, cursor in list(self._open.items()):

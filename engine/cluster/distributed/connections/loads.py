@@ -14,14 +14,15 @@ from .... import interruption
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions
 from ....executor.remote.session import primary_changed
+from ....node_requests import Execute
 from ....storage.rows import parts, without_views
+from ....tasks import complete_all
 from .fan_out import at_once
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ....gateway.services.groups import GroupSession
-    from ....types import Parameters
 
 STREAMED_FROM_BYTES = 1 << 20
 """A smaller load is sent ahead of its statement, which saves a round trip and a thread."""
@@ -39,8 +40,7 @@ def send_ahead(sessions: GroupSessions, groups: Sequence[str], batches: Iterable
 def load(
     sessions: GroupSessions,
     groups: Sequence[str],
-    sql: str,
-    parameters: Parameters,
+    request: Execute,
     batches: Iterable[pa.RecordBatch],
 ) -> int:
     """Run a statement on the same rows in each group; how many it has written in one. Raises errors.Error."""
@@ -52,9 +52,9 @@ def load(
             if sent_bytes >= STREAMED_FROM_BYTES:
                 break
         else:
-            return at_once(lambda group: sessions.execute(group, sql, parameters).rowcount, groups)[0]
+            return complete_all([sessions.submit(group, request) for group in groups])[0].rowcount
         for group in groups:
-            sessions.begin_load(group, sql, parameters)
+            sessions.begin_load(group, request)
         for part in rest:
             _send(receivers, part)
         return at_once(sessions.end_load, groups)[0]

@@ -21,8 +21,10 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, is_loss
-from ....gateway.participants.markers import PLANNED, marked
+from ....node_requests import Begin, Execute, Hint
 from ....parser.consistency import Consistency
+from ....parser.isolation import Isolation
+from ....tasks import complete
 from ....types import quote_string
 
 if TYPE_CHECKING:
@@ -115,8 +117,8 @@ def read_alone(
 
 def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> GroupSessions:
     """Have other sessions read a group in the place of these, as it is at their node now. Raises errors.Error."""
-    there.begin(group, "ISOLATION LEVEL REPEATABLE READ")
-    there.execute(group, marked("HOLD SNAPSHOT", PLANNED)).close()
+    begin = Begin(Isolation.REPEATABLE_READ.value)
+    complete(there.submit(group, Execute("HOLD SNAPSHOT", hints=Hint.PLANNED), begin=begin))
     sessions.read_by[group] = there
     return there
 

@@ -1,4 +1,4 @@
-"""The steps of two-phase commit and of consistent snapshots, as statements that a session sends to the groups.
+"""The steps of two-phase commit and of consistent snapshots, as requests that a session sends to the groups.
 
     group_decisions    id VARCHAR PRIMARY KEY    a name by which transactions are prepared in other groups
                        is_committed BOOLEAN      false for one that was refused
@@ -13,25 +13,25 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, TypeVar
 
+from .... import node_requests
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError
 from ....executor.remote.group_sessions import GroupSessions
-from ....parser.transaction import HOLD_MS_MAX
-from ....retry import retried
+from ....retry import Retry
+from ....tasks import BLOCKING, Task, complete, complete_all
 from ....transactions.distributed.steps import (
     Answered,
     Ask,
     Commit,
     End,
-    Hold,
     IsDecided,
     LetGo,
     Note,
     Prepare,
     Refuse,
     RollBack,
+    Together,
     Vote,
 )
-from ....types import quote_string
 
 Asked = TypeVar("Asked")
 
@@ -42,19 +42,31 @@ DECISIONS = (
 _DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
 """With the default for the time, the row would take the bulk path."""
 _BUSY_S, _AGAIN_S = 5.0, 0.002
-HOLD_MS = 500
-"""For so long a group lets others wait whose reader does not go on. Where that is too short for a cut, as on machines
-with too much to do, later attempts ask for more."""
 
 
 def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
+    """As `drive`, in this thread, for a function that blocks."""
+
+    def ask_here(wanted: Asked) -> Task[object]:
+        yield BLOCKING
+        return asking(wanted)
+
+    return complete(drive(steps, ask_here))
+
+
+def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[object]]) -> Task[Answered]:
     """Ask what these steps ask, to their end. asking: `ask`, or what adds to it. Raises errors.Error."""
     try:
         wanted = next(steps)
         while True:
             try:
-                answer = asking(wanted)
+                if isinstance(wanted, Together):
+                    yield BLOCKING
+                    answer: object = complete_all([*map(asking, wanted.asks)])
+                else:
+                    answer = yield from asking(wanted)
             except Error as error:
+                yield BLOCKING
                 wanted = steps.throw(error)
             else:
                 wanted = steps.send(answer)
@@ -63,54 +75,53 @@ def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], 
         return answered
 
 
-def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
-    """What a group answers. tried_s: for how long a cut has been tried. Raises errors.Error."""
+def ask(sessions: GroupSessions, wanted: Ask) -> Task[object]:
+    """Return what a group answers to any step but `Hold`. Raises errors.Error."""
     match wanted:
         case Note(group, name):
-            sessions.execute(group, _DECISION, [name, True]).close()
+            yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
         case Prepare(group, name):
-            sessions.end(group, f"PREPARE TRANSACTION {quote_string(name)}")
+            yield from sessions.end(group, node_requests.Prepare(name))
         case Commit(group) | Vote(group):
-            sessions.end(group, "COMMIT")
-        case RollBack(group):
-            sessions.roll_back([group])
+            yield from sessions.end(group, node_requests.End(commits=True))
         case End(group, name, commits):
-            return _end(sessions, group, name, commits=commits)
+            return (yield from _end(sessions, group, node_requests.EndPrepared(name, commits)))
+        case RollBack(group):
+            yield from sessions.abort(group)
+        case LetGo(group):
+            return bool((yield from sessions.value(group, node_requests.Validate())))
         case IsDecided(group, name):
+            yield BLOCKING
             with _beside(sessions, group) as free:
                 return _is_decided(free, group, name) is True
         case Refuse(group, name):
+            yield BLOCKING
             return _refuse(sessions, group, name)
-        case Hold(group):
-            return sessions.hold(group, max(HOLD_MS, min(round(tried_s * 1000), HOLD_MS_MAX)))
-        case LetGo(group):
-            return sessions.let_go(group)
     return None
 
 
-def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bool:
-    sql = f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED {quote_string(name)}"
+def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared) -> Task[bool]:
+    retry = Retry(_BUSY_S, _AGAIN_S)
     with _beside(sessions, group) as free:
-        try:
-            retried(
-                lambda: free.execute(group, sql).close(),
-                lambda error: error.sqlstate == "55006",
-                _BUSY_S,
-                _AGAIN_S,
-            )
-        except Error as error:
-            if error.sqlstate == "42704":  # Another session has ended it.
-                return False
-            if error.sqlstate == "55006":  # Another session is still ending it.
-                raise LockTimeoutError(error.message, hint=error.hint) from None
-            raise
-        return True
+        while True:
+            try:
+                yield from free.submit(group, request)
+                return True
+            except Error as error:
+                if error.sqlstate == "42704":  # Another session has ended it.
+                    return False
+                if error.sqlstate != "55006":
+                    raise
+                if retry.is_over:  # Another session is still ending it.
+                    raise LockTimeoutError(error.message, hint=error.hint) from None
+            yield BLOCKING
+            retry.pause()
 
 
 def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
     """None: nothing is."""
     found = sessions.execute(
-        group, f"SELECT is_committed FROM group_decisions WHERE id = {quote_string(name)}"
+        group, "SELECT is_committed FROM group_decisions WHERE id = ?", [name]
     ).fetchall()
     return bool(found[0][0]) if found else None
 

@@ -11,15 +11,16 @@ from ....commands.ddl.constraint_names import some_names
 from ....commands.ddl.declared_types import with_declared
 from ....commands.ddl.kept_keys import with_column_renamed, with_table_renamed
 from ....commands.ddl.sequences import with_owner_renamed
-from ....gateway.participants.markers import REQUEST
 from ....gateway.participants.requests import decoded, encoded
 from ....gateway.shards.aggregate_states import creating
 from ....gateway.shards.definitions import constraints_of
+from ....node_requests import Call
 from ....parser.alter import parse_alter
 from ....parser.clauses import parse_sort_change
 from ....parser.declared_types import as_duckdb
 from ....parser.sequences import from_groups
 from ....storage.state_types import STATE
+from ....tasks import complete
 from ....types import Column, quote_identifier, quote_string
 
 if TYPE_CHECKING:
@@ -67,7 +68,7 @@ def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool =
 
 
 def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
-    ((answer,),) = sessions.execute(group, REQUEST, [encoded(call, table.key)], is_harmless=True).fetchall()
+    answer = complete(sessions.value(group, Call(encoded(call, table.key)), is_harmless=True))
     return decoded(answer)[0]
 
 

@@ -16,8 +16,8 @@ from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import sessions_of
 from ....gateway.connections.table_locks import DdlScope
-from ....gateway.participants.markers import FOR_DDL
 from ....gateway.shards.names import user_table
+from ....node_requests import Hint
 from ....parser.statement import Statement
 from ..connections.step_requests import DECISIONS
 from ..transactions.consistent_snapshots import enter
@@ -41,7 +41,7 @@ def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> 
         if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
             try:
                 sessions.execute(
-                    group, f"LOCK{FOR_DDL} TABLE {names} IN ACCESS SHARE MODE", is_harmless=True
+                    group, f"LOCK TABLE {names} IN ACCESS SHARE MODE", is_harmless=True, hints=Hint.FOR_DDL
                 ).close()
             except ProgrammingError as error:
                 if error.sqlstate != "25P01":

@@ -19,16 +19,18 @@ from ....executor.dml.staged_load import arrow_moves
 from ....executor.queries.fragment_schemas import Form, form_of
 from ....executor.queries.scan_counts import FragmentRun, counted_run
 from ....gateway.connections.transport import are_changed
-from ....gateway.participants.markers import BROADCAST, LAST_SCANS, MOVED_ROWS, NUMBERED, PROFILED
+from ....gateway.participants.markers import NUMBERED
 from ....gateway.shards.aggregate_states import has_states
 from ....gateway.shards.names import user_table
 from ....gateway.shards.stub_tables import ROWID, numbered_view
 from ....monitoring.recorder import work
+from ....node_requests import Execute, Hint, LastScans
 from ....parser.parameters import parameters_in
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
 from ....storage import duck
 from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
+from ....tasks import complete
 from ....types import Column, Parameters, quote_identifier
 from ..connections.fan_out import at_once
 
@@ -58,7 +60,7 @@ class MovedRows:
         *,
         is_lent: bool,
     ) -> None:
-        self._create = f"{MOVED_ROWS if is_lent else 'CREATE'} OR REPLACE TEMP TABLE"
+        self._hints = Hint.MOVED_ROWS if is_lent else Hint.NONE
         self._context = context
         self._sessions = sessions
         self._planned = planned
@@ -88,13 +90,15 @@ class MovedRows:
                 self._move(move, {shard: self._group(fragment, shard) for shard in move.destinations})
 
     @contextmanager
-    def profiled(self, group: str, sql: str, run: FragmentRun | None) -> Iterator[str]:
-        """Yield the text of a fragment for a group to run inside the block, and then ask what it has scanned."""
+    def profiled(self, group: str, hints: Hint, run: FragmentRun | None) -> Iterator[Hint]:
+        """Yield the hints for a fragment that a group runs inside the block, and then ask what it has scanned."""
         if run is None or not self._planned.plan.is_bound:
-            yield sql
+            yield hints
             return
-        yield sql + PROFILED
-        run.receive(text for (text,) in self._sessions.reader(group).execute(group, LAST_SCANS).fetchall())
+        yield hints | Hint.PROFILED
+        run.receive(
+            text for (text,) in complete(self._sessions.reader(group).submit(group, LastScans())).fetchall()
+        )
 
     def _group(self, fragment: Fragment, shard: int) -> str:
         return self._planned.group_of(fragment.place(shard))
@@ -108,7 +112,7 @@ class MovedRows:
         table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {digest}')}"
         self._left += [(group, table) for group in readers.values()]
         sources = {self._group(move.source, shard): shard for shard in move.source.shards}
-        create = f"{self._create} {table} AS"
+        create = f"CREATE OR REPLACE TEMP TABLE {table} AS"
         # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
         has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
         needs_table = (
@@ -119,7 +123,6 @@ class MovedRows:
         )
         listed = form.arrived if needs_table else "*"
         making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
-        making += BROADCAST if move.kind.copies else ""
         if move.kind is MoveKind.MATERIALIZE:
             at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
         elif "" in sources:
@@ -127,10 +130,13 @@ class MovedRows:
         else:
             self._pass(move, columns, making, readers, sources)
 
+    def _hints_of(self, move: Move) -> Hint:
+        return self._hints | Hint.BROADCAST if move.kind.copies else self._hints
+
     def _keep(self, move: Move, create: str, group: str, shard: int) -> None:
         sql = f"{create} {self.text(move.source, shard)}"
-        with self.profiled(group, sql, counted_run()) as text, work(move.source.name, shard) as done:
-            made = self._sessions.reader(group).execute(group, text)
+        with self.profiled(group, self._hints, counted_run()) as hints, work(move.source.name, shard) as done:
+            made = self._sessions.reader(group).execute(group, sql, hints=hints)
             done.rows, done.bytes = max(0, made.rowcount), 0
             made.close()
 
@@ -164,13 +170,15 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = self._planned.marked(self._leaving(move, sources[group]))
+            sql = self._leaving(move, sources[group])
             with (
-                self.profiled(group, sql, counted_run()) as text,
+                self.profiled(group, self._planned.hints, counted_run()) as hints,
                 work(move.source.name, sources[group]) as done,
             ):
                 session = self._sessions.exchanging(group)
-                made = session.offer(text, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+                made = session.offer(
+                    Execute(sql, parameters_in(sql, self._parameters), hints), is_dealt=is_dealt
+                )
                 done.rows, done.bytes = made.rows, made.bytes * copies
             return made
 
@@ -178,7 +186,9 @@ class MovedRows:
 
         def take(shard: int) -> None:
             picking = f" WHERE {_DESTINATION} = {shard}" if is_picked else ""
-            self._sessions.exchanging(readers[shard]).take(making + picking, offers, shard if is_dealt else 0)
+            self._sessions.exchanging(readers[shard]).take(
+                Execute(making + picking, hints=self._hints_of(move)), offers, shard if is_dealt else 0
+            )
 
         at_once(take, list(readers))
 
@@ -198,7 +208,7 @@ class MovedRows:
                         session.hand_in(part)
         for shard, group in readers.items():
             picking = "" if move.number_sql is None else f" WHERE {_DESTINATION} = {shard}"
-            self._sessions.reader(group).execute(group, making + picking).close()
+            self._sessions.reader(group).execute(group, making + picking, hints=self._hints_of(move)).close()
 
     def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
         """One at least: there is a table even if there are no rows."""

@@ -20,9 +20,9 @@ from ....executor.queries.planner_environment import SessionEnvironment, binds_t
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
-from ....gateway.participants.markers import BOUND, PLAIN_TYPES, PLANNED, marked
 from ....gateway.shards.stub_tables import numbered_name, with_rowid
 from ....lazy import dataclass
+from ....node_requests import Hint
 from ....parser.fingerprint import number_parameters
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
 from ....planner.distributed.environment import Exchanges
@@ -62,12 +62,13 @@ class GroupPlan:
         """
         return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
 
-    def marked(self, sql: str) -> str:
-        """The query of a fragment whose form is known, as it is sent to a group."""
+    @property
+    def hints(self) -> Hint:
+        """A group is told this about a fragment whose form is known."""
         if not self.plan.is_bound:
-            return marked(sql, PLANNED)
+            return Hint.PLANNED
         is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
-        return marked(sql, PLANNED, BOUND, PLAIN_TYPES if is_plain else "")
+        return Hint.PLANNED | Hint.BOUND | (Hint.PLAIN_TYPES if is_plain else Hint.NONE)
 
     def groups_read(self) -> set[str]:
         """The groups that read some of it."""

@@ -135,8 +135,8 @@ class GroupReads:
         reader = self._sessions.reader(group)
         try:
             with (
-                self._moved.profiled(group, self._planned.marked(sql), run) as text,
-                closing(reader.execute(group, text, parameters, arrow=exactly)) as result,
+                self._moved.profiled(group, self._planned.hints, run) as hints,
+                closing(reader.execute(group, sql, parameters, arrow=exactly, hints=hints)) as result,
             ):
                 yield from result.batches()
         except Error as error:

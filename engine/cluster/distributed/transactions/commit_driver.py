@@ -15,12 +15,13 @@ from .... import interruption
 from ....errors import Notice, OperationalError, ProgrammingError
 from ....executor.dml.pinned_keys import MOST_KEYS
 from ....parser.isolation import Isolation
+from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name
 from ....transactions.distributed.steps import HOME, Ask, Commit, Prepare
 from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
 from ....types import quote_string
 from ..connections.metadata_group import is_primary, takes_part, transact_at_home
-from ..connections.step_requests import ask, carry_out, with_lock_timeout
+from ..connections.step_requests import ask, drive, with_lock_timeout
 
 if TYPE_CHECKING:
     from ....executor.context import Context
@@ -28,30 +29,34 @@ if TYPE_CHECKING:
     from ....transactions.transaction import Transaction
 
 
-def commit_groups(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+def commit_groups(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
     """Commit what is open in the groups, and the session's own transaction if that takes part.
 
     Raises errors.Error; it is over in the groups in any case.
     """
-    _before_end(context, sessions, transaction)
+    yield from _before_end(context, sessions, transaction)
     changed = sessions.changed | ({HOME} if takes_part(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
-    _warn_of(context, carry_out(steps, partial(_ask, context, sessions)))
+    _warn_of(context, (yield from drive(steps, partial(_ask, context, sessions))))
 
 
-def prepare_groups(context: Context, sessions: GroupSessions, transaction: Transaction, name: str) -> None:
+def prepare_groups(
+    context: Context, sessions: GroupSessions, transaction: Transaction, name: str
+) -> Task[None]:
     """As `commit_groups`, for PREPARE TRANSACTION. The metadata group always takes part: it keeps name and owner."""
-    _before_end(context, sessions, transaction)
+    yield from _before_end(context, sessions, transaction)
     if sessions.begun:
-        carry_out(prepare(transaction.id, [HOME, *sessions.begun], name), partial(_ask, context, sessions))
+        yield from drive(
+            prepare(transaction.id, [HOME, *sessions.begun], name), partial(_ask, context, sessions)
+        )
     else:
-        _ask(context, sessions, Prepare(HOME, name))
+        yield from _ask(context, sessions, Prepare(HOME, name))
 
 
 def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
     """COMMIT PREPARED or ROLLBACK PREPARED, by the internal name. Raises errors.Error."""
     interruption.decide()
-    is_committed, left = carry_out(end_prepared(name, commits=commits), partial(ask, sessions))
+    is_committed, left = complete(drive(end_prepared(name, commits=commits), partial(ask, sessions)))
     if is_committed != commits:
         raise ProgrammingError(
             f'prepared transaction with identifier "{public_name(name)}" does not exist',
@@ -62,11 +67,13 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
         _warn_of(context, left)
 
 
-def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
-    if sessions.changed and is_primary(context):
+def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
+    if sessions.changed and context.gateway.catalog.sequences and is_primary(context):
+        yield BLOCKING
         context.gateway.sequences.settle()  # Before the values are out.
     if transaction.isolation is not Isolation.SERIALIZABLE:
-        sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
+        for group in sessions.begun - sessions.changed:  # Nothing depends on what it has there.
+            yield from sessions.abort(group)
     if sessions.changed or takes_part(context):
         interruption.decide()  # A cancel from here on would report a committed transaction as failed.
 
@@ -83,10 +90,11 @@ def _warn_of(context: Context, left: Sequence[str]) -> None:
         )
 
 
-def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> object:
+def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> Task[object]:
     """As `ask`, but what is open at home is the session's own transaction."""
     if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
-        return ask(sessions, wanted)
+        return (yield from ask(sessions, wanted))
+    yield BLOCKING
     sql = f"PREPARE TRANSACTION {quote_string(wanted.name)}" if isinstance(wanted, Prepare) else "COMMIT"
     if transact_at_home(context, sql).tag == "ROLLBACK":
         raise OperationalError(
@@ -109,7 +117,7 @@ def settle_group(
     for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
         awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
         if not awaits_user:
-            carry_out(settle(group, name), partial(ask, sessions))
+            complete(drive(settle(group, name), partial(ask, sessions)))
             count += 1
     return count
 

@@ -15,24 +15,27 @@ from contextlib import contextmanager
 from functools import partial
 
 from .... import interruption
-from ....commands.transactions import CHECKPOINTING
-from ....errors import Error, Notice, SerializationError
+from ....errors import Error, Notice, Reason, SerializationError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
 from ....executor.remote.stale_plans import OutdatedPlanError
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
+from ....parser.transaction import HOLD_MS_MAX
 from ....settings import REVOCABLE_READS
+from ....tasks import Task, complete
 from ....transactions.distributed.consistent_snapshot import cut
 from ....transactions.distributed.steps import HOME, Ask, Hold
 from ....transactions.transaction import Transaction
 from ....types import quote_identifier
 from ..connections import replicas
 from ..connections.metadata_group import may_lag, transact_at_home
-from ..connections.step_requests import ask, carry_out
+from ..connections.step_requests import ask, drive
 
 _CHECKPOINT_STEP_S = 0.1
 _TIMEOUT_S = 10.0
+PAUSE_S = 0.1
+"""A group's commits go on after this time if the reader does not confirm. It doubles with each attempt."""
 
 
 def reading(
@@ -101,7 +104,7 @@ def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) 
     """Have each group show a moment of its own. Raises errors.Error."""
     for group in groups:
         if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
-            lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+            lent.begin(group, Isolation.REPEATABLE_READ)
 
 
 def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
@@ -165,6 +168,8 @@ class _Cutting:
         self._holders = holders
         self._looks = looks
         self._is_lost = False
+        self._slow_s: dict[str, float] = {}
+        """This has the latency of each group that has answered slowly."""
         self._began_s = time.monotonic()
 
     def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
@@ -174,11 +179,11 @@ class _Cutting:
             try:
                 for group in found:
                     self._holders.open(group)  # Not while another group holds its commits.
-                carry_out(cut(sorted(found)), self._ask)
+                complete(drive(cut(sorted(found), self._slow_s), self._ask))
             except Error as error:
-                if error.message == CHECKPOINTING:
+                if error.reason_code is Reason.CHECKPOINTING:
                     time.sleep(_CHECKPOINT_STEP_S)
-                    self._began_s = time.monotonic()  # Longer holds would not help, and would stall writers.
+                    self._began_s = time.monotonic()
                 is_final = self._is_lost or isinstance(error, OutdatedPlanError) or not error.retryable
                 if is_final or time.monotonic() > self._began_s + _TIMEOUT_S:
                     raise
@@ -187,15 +192,32 @@ class _Cutting:
                 self._holders.roll_back([HOME])
                 return found
 
-    def _ask(self, wanted: Ask) -> object:
-        answer = ask(self._holders, wanted, time.monotonic() - self._began_s)
-        if isinstance(wanted, Hold) and wanted.group in self._looks:
-            try:
-                self._looks[wanted.group]()
-            except Error:
-                self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
-                raise
-        return answer
+    def _ask(self, wanted: Ask) -> Task[object]:
+        if not isinstance(wanted, Hold):
+            return (yield from ask(self._holders, wanted))
+        group, began_s = wanted.group, time.monotonic()
+        try:
+            prepared = yield from self._holders.snapshot(group, self._pause_ms(wanted))
+            if group in self._looks:
+                self._look(group)
+        finally:
+            if (latency_s := time.monotonic() - began_s) > PAUSE_S / 2:
+                self._slow_s[group] = latency_s
+        return prepared
+
+    def _pause_ms(self, hold: Hold) -> int:
+        """Return the longest pause for a group. Only a slow group's own must outlast the slow ones' answers."""
+        if not hold.attempt:
+            return 0
+        slow_s = sum(self._slow_s.values()) if hold.group in self._slow_s else 0.0
+        return min(round(1000 * (PAUSE_S * (1 << hold.attempt - 1) + 3 * slow_s)), HOLD_MS_MAX)
+
+    def _look(self, group: str) -> None:
+        try:
+            self._looks[group]()
+        except Error:
+            self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
+            raise
 
 
 def settle_moment(context: Context, transaction: Transaction) -> None:
@@ -262,7 +284,7 @@ def enter(context: Context, sessions: GroupSessions, transaction: Transaction, g
         return
     is_on_snapshot = transaction.isolation is Isolation.REPEATABLE_READ and not transaction.implicit
     if not is_on_snapshot or group not in groups_of(context):  # DDL may give a group its first table.
-        sessions.begin(group, f"ISOLATION LEVEL {transaction.isolation.value.upper()}")
+        sessions.begin(group, transaction.isolation)
         _repeat_savepoints(context, sessions, group)
         return
     if not sessions.begun and not transaction.left_out:

@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING
 from ....errors import Error, QueryCanceledError
 from ....executor.remote.group_sessions import groups_of, sessions_of
 from ....executor.remote.session import label
-from ....gateway.participants.markers import HAS_WAITERS
 from ....lazy import dataclass
+from ....node_requests import HasWaiters
+from ....tasks import complete
 from ....transactions.distributed.steps import HOME
 
 if TYPE_CHECKING:
@@ -87,7 +88,7 @@ def end_deadlocks(context: Context) -> int:
 def _has_waiters(context: Context, group: str) -> bool:
     """Far cheaper than `_waits`, which every long statement would otherwise cost each group once a second."""
     with suppress(Error):
-        return bool(sessions_of(context).execute(group, HAS_WAITERS).fetchall()[0][0])
+        return bool(complete(sessions_of(context).value(group, HasWaiters())))
     return False
 
 

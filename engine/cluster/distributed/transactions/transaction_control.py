@@ -7,7 +7,6 @@ Leaves to others: the commit (`commit_driver.py`), what these statements do at h
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -29,6 +28,7 @@ from ....parser.transaction import (
     RollbackTo,
     Savepoint,
 )
+from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, others_of, public_name
 from ....transactions.distributed.steps import HOME
 from ....transactions.transaction import State
@@ -70,7 +70,7 @@ def transact(context: Context, statement: Statement) -> Result:
     is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
     match statement.control:
         case Commit(chain) if transaction is not None and is_active:
-            _end(context, sessions, transaction, partial(commit_groups, context, sessions, transaction))
+            complete(commit(context, sessions, transaction))
             if chain:
                 context.connections.transactions.begin(
                     transaction.isolation, read_only=transaction.read_only, waits=False
@@ -78,8 +78,8 @@ def transact(context: Context, statement: Statement) -> Result:
             return Result((), "COMMIT")
         case Prepare(name) if transaction is not None and is_active:
             _check_name(name)
-            _end(
-                context, sessions, transaction, partial(prepare_groups, context, sessions, transaction, name)
+            complete(
+                _end(context, sessions, transaction, prepare_groups(context, sessions, transaction, name))
             )
             return Result((), "PREPARE TRANSACTION")
         case EndPrepared(_, commits) if transaction is None and (known := _prepared_name(context, statement)):
@@ -113,14 +113,19 @@ def _savepoint(context: Context, sessions: GroupSessions, transaction: Transacti
     return result
 
 
-def _end(
-    context: Context, sessions: GroupSessions, transaction: Transaction, end: Callable[[], None]
-) -> None:
+def commit(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
+    """Commit everywhere. The caller is in a thread, unless what is here `is_in_memory`. Raises errors.Error."""
+    return _end(context, sessions, transaction, commit_groups(context, sessions, transaction))
+
+
+def _end(context: Context, sessions: GroupSessions, transaction: Transaction, end: Task[None]) -> Task[None]:
     own = context.connections.transactions
     try:
         own.keys.finish()
-        end()
-    except BaseException:
+        yield from end
+    except BaseException as error:
+        if isinstance(error, Error):
+            yield BLOCKING
         sessions.roll_back()  # Else the next statement would go on where this one was stopped.
         context.at_primary.roll_back(context)
         with suppress(Error):

@@ -14,7 +14,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json, table_to_json
-from ....errors import NoShardError, OperationalError
+from ....errors import NoShardError, OperationalError, Reason
 from ....lazy import dataclass
 from ....types import Column, quote_identifier
 from . import keys
@@ -31,7 +31,6 @@ NO_PLACE, KEPT_PLACE = -1, -2
 STAYS = '"duckraft stays"'
 """The place that the shard of a row goes on being; NULL if it is written anew."""
 
-_OUTDATED = "the plan of the task is out of date"
 _LISTED_KEYS = 1024
 """More are found faster by a join."""
 _HASHED_WHOLE = re.compile(
@@ -147,7 +146,9 @@ class Route:
 
 def outdated(why: str) -> OperationalError:
     """That the shadows are of no use, and the task must be planned anew."""
-    return OperationalError(f"{_OUTDATED}: {why}", sqlstate="55000")
+    return OperationalError(f"the plan of the task is out of date: {why}", sqlstate="55000").because(
+        Reason.OUTDATED_TASK
+    )
 
 
 def placeless(table: Table) -> NoShardError:
@@ -160,7 +161,7 @@ def placeless(table: Table) -> NoShardError:
 
 def is_outdated(error: Error) -> bool:
     """Whether `outdated` has made an error, in whichever database."""
-    return error.sqlstate == "55000" and _OUTDATED in error.message
+    return error.reason_code is Reason.OUTDATED_TASK
 
 
 def _listed(places: Collection[int]) -> str:

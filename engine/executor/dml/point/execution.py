@@ -26,9 +26,11 @@ from ....settings import FAST_PATH
 from ....storage.returning import Texts
 from ....storage.row_writes import Key
 from ....storage.settings import without_time
+from ....tasks import Task
 from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import page_of
 from ....transactions.transaction import State, Transaction
+from ....transactions.transactions import rows_of
 from ....transactions.write_set import INEXACT, UNKNOWN
 from ....types import Parameters, Row
 from ... import derived_tables
@@ -120,6 +122,29 @@ def try_point(
         return None
 
 
+def write_task(
+    context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
+) -> Task[Result | None]:
+    """Run a write that may wait for its keys and for its own commit. Raises errors.Error.
+
+    It returns None, and has had no effect, if it needs anything else.
+    """
+    transactions = context.connections.transactions
+    if _obstacle(context, plan, sql):
+        return None
+    write = _Execution(context, catalog, plan, waits=False).write_when_locked(arguments, uses)
+    if transactions.current is not None:
+        return (yield from write)
+    if transactions.shared.lulls:
+        return None
+    with transactions.implicit(sql, waits=False) as transaction:
+        if (result := (yield from write)) is None:
+            transaction.is_counted = False
+        else:
+            yield from transactions.commit_implicit(transaction)
+    return result
+
+
 def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
     """DuckDB has run this statement, so the next of its shape may take the fast path."""
     if not context.has_own_macros and (found := fingerprint(sql)) is not None:
@@ -191,6 +216,10 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
         return wants_exact(context.wants_returned, sql, plan.table.table) is not None
     wants = context.wants_arrow
     return isinstance(wants, Always | Texts) and bool(wants(plan.columns))
+
+
+class _KeyLockedError(UnsupportedError):
+    """Another transaction has a lock that is needed. The arguments are the shard and the key."""
 
 
 class _Unread(list[Row]):
@@ -335,9 +364,25 @@ class _Execution:
                 transactions.write_sets.spill_if_large(writes[-1][0])
         return self._result(rows)
 
+    def write_when_locked(self, arguments: list[Any], uses: Uses) -> Task[Result | None]:
+        """Do `try_write`, and wait for the keys that others have locked. Only these waits raise errors."""
+        own, awaited = self._transactions, None
+        while True:
+            try:
+                return self.try_write(list(arguments), uses)
+            except _KeyLockedError as error:
+                if awaited == error.args:
+                    return None
+                number, key = awaited = error.args
+            except (UnsupportedError, Error):
+                return None
+            rows = rows_of(self._plan.table.table, number)
+            if not (yield from own.shared.locks.acquire_key(own.open().id, rows, key, own.lock_timeout_s)):
+                return None
+
     def try_write(self, arguments: list[Any], uses: Uses) -> Result:
         """As `write`, in the open transaction."""
-        transaction = self._transactions.explicit
+        transaction = self._transactions.current
         if transaction is None or transaction.writers or transaction.read_only:
             raise UnsupportedError
         for earlier in transaction.write_sets.values():
@@ -464,7 +509,7 @@ class _Execution:
         shared, transaction = self._transactions.shared, self._transactions.open()
         for number, key in keys:
             if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):
-                raise UnsupportedError
+                raise _KeyLockedError(number, key)
         if self._context.gateway.catalog is not self._catalog:
             raise UnsupportedError
 

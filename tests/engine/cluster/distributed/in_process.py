@@ -17,8 +17,10 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.shuffle_output import fetched
 from duckraft.engine.gateway.services.groups import GroupState
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.tasks import BLOCKING, complete
 
 
 class InProcess:
@@ -58,7 +60,8 @@ class InProcess:
 class _Session:
     """A session that takes rows ahead of a statement, as those between nodes do."""
 
-    takes_rows = True
+    takes_rows, is_legacy = True, False
+    _request = None
     node = ""
     """At which it was opened for reads."""
 
@@ -77,9 +80,9 @@ class _Session:
         self._abort_load()
         self._rows = [] if rows is None else [*self._rows, rows]
 
-    def begin_load(self, sql: str, parameters: Any) -> None:
-        execute = partial(self._session.execute, sql, parameters)
-        self._load = LoadStream(self._session.context, execute, self._reader(sql))
+    def begin_load(self, request) -> None:
+        execute = partial(self._run, request, None)
+        self._load = LoadStream(self._session.context, execute, self._reader(request.sql))
 
     def end_load(self) -> int:
         load, self._load = self._load, None
@@ -94,17 +97,32 @@ class _Session:
         self._abort_load()
         self._session.close()
 
-    def offer(self, sql: str, parameters: Any, *, is_dealt: bool) -> Any:
-        result = self._session.execute(sql, parameters, arrow=exactly)
+    def offer(self, request, *, is_dealt: bool) -> Any:
+        result = self._run(request, exactly)
         return offer(result, self._session.context.gateway.scratch.path, is_dealt=is_dealt)
 
-    def take(self, sql: str, offers: Any, part: int) -> None:
-        self._session.execute(sql, None, fetched(one.pieces(part) for one in offers)).close()
+    def take(self, request, offers: Any, part: int) -> None:
+        self._run(request, None, fetched(one.pieces(part) for one in offers)).close()
 
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
         self._abort_load()
         rows = self._reader(sql) if HANDED_IN in sql else None
-        return self._session.execute(sql, parameters, rows, arrow=arrow)
+        is_submitted = self._request is not None and self._request.sql == sql
+        return self._run(self._request if is_submitted else Execute(sql, parameters), arrow, rows)
+
+    def submit(self, batch, arrow=None):
+        """Pass each request through `execute`, which tests replace to inject faults."""
+        yield BLOCKING
+        for request in batch:
+            self._request = request
+            try:
+                result = self.execute(request.sql, request.parameters, arrow=arrow)
+            finally:
+                self._request = None
+        return result
+
+    def _run(self, request, arrow, rows=None):
+        return complete(self._session.submit([request], arrow, rows))
 
     def _reader(self, sql: str) -> pa.RecordBatchReader:
         fencing.check(self._session.context, Statement(sql))

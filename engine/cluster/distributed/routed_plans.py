@@ -1,0 +1,150 @@
+"""These tasks send a repeated statement by key straight to its group (`dispatch/cached_plans.py`).
+
+Each does what `coordinator.py` would, in one round trip, or returns None without an effect. If the session's
+transaction is not yet open in the group, its BEGIN travels with the statement.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from ...catalog.model import Catalog, GroupedTable
+from ...commands.ddl.user_types import written_out
+from ...errors import Error
+from ...executor import derived_tables
+from ...executor.admission import is_scan
+from ...executor.context import Context
+from ...executor.dml.shapes import WriteShape, WriteShapes
+from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...executor.used_tables import reach_of
+from ...gateway.results.result import Result
+from ...node_requests import Begin, Execute
+from ...parser.classify import StatementKind
+from ...parser.consistency import Consistency
+from ...parser.statement import Statement
+from ...planner.tier import Tier
+from ...tasks import BLOCKING, Task
+from ...transactions.transaction import State
+from ...types import Column
+from .coordinator import guarded, locks_tables_here
+from .names.named_tables import named
+from .queries.planning import known_group
+from .remote import RemoteParticipant
+
+Routed = Callable[[list[Any]], Task[Result | None]]
+
+
+def routed_plan(
+    context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
+) -> Routed | None:
+    """Return what runs a statement for other parameters, if it qualifies. Raises errors.Error."""
+    gateway, sql = context.gateway, statement.text
+    if context.client.node or is_scan(context, statement) or gateway.sequences.may_draw(sql):
+        return None
+    tables = named(context, statement)
+    if len(tables) != 1 or tables[0].change is not None or written_out(gateway, sql) != sql:
+        return None
+    if statement.kind is StatementKind.QUERY:
+        return partial(_read, context, catalog, tables, statement, tuple(columns))
+    shape, literals = gateway.shared(WriteShapes).shape_of(sql) or (None, ())
+    if shape is None or shape.returning or shape.updates_several or shape.keys is not None:
+        return None
+    if (
+        not shape.table.is_distributed
+        or shape.table.is_reference
+        or not RemoteParticipant(context).can_evaluate(sql)
+    ):
+        return None
+    return partial(_write, context, catalog, tables, statement, shape, literals)
+
+
+def _is_plain(context: Context, sessions: GroupSessions) -> bool:
+    """Return whether a group needs nothing but BEGIN to join the session's transaction, if that has one."""
+    own = context.connections.transactions
+    if (transaction := own.current) is None:
+        return context.plans_are_shared
+    return (
+        context.plans_are_shared
+        and transaction.state is State.ACTIVE
+        and transaction.failure is None
+        and transaction.isolation.sees_anew
+        and not (own.savepoints or sessions.still or sessions.own_settings or own.snapshots.is_held)
+    )
+
+
+def _read(
+    context: Context,
+    catalog: Catalog,
+    tables: Sequence[GroupedTable],
+    statement: Statement,
+    columns: tuple[Column, ...],
+    parameters: list[Any],
+) -> Task[Result | None]:
+    sessions = sessions_of(context)
+    if context.reads.consistency is not Consistency.STRONG or not _is_plain(context, sessions):
+        return None
+    if (
+        group := known_group(context, tables, statement.text, parameters)
+    ) is None or context.gateway.catalog is not catalog:
+        return None
+    context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+    sessions.planned.add(tables)
+    try:
+        with closing(
+            (yield from sessions.submit(group, Execute(statement.text, parameters), is_harmless=True))
+        ) as result:
+            rows = result.fetchall()
+    except Error:
+        yield BLOCKING
+        with guarded(context, sessions, statement, writes=False):
+            raise
+    if result.columns != columns or context.gateway.catalog is not catalog:
+        return None
+    return Result(columns, result.tag, rows=rows, kept_rows=len(rows))
+
+
+def _write(
+    context: Context,
+    catalog: Catalog,
+    tables: Sequence[GroupedTable],
+    statement: Statement,
+    shape: WriteShape,
+    literals: Sequence[str],
+    parameters: list[Any],
+) -> Task[Result | None]:
+    sessions, own, table = sessions_of(context), context.connections.transactions, shape.table
+    transaction = own.current
+    is_read_only = own.default_read_only if transaction is None else transaction.read_only
+    if is_read_only or not _is_plain(context, sessions) or derived_tables.is_guarded(context, table):
+        return None
+    if (known := shape.known(parameters, literals)) is None or (transaction is None and own.shared.lulls):
+        return None
+    if locks_tables_here(context) and not own.try_lock_tables(
+        reach_of(context.gateway, table.key).uses, lambda: context.gateway.catalog is catalog
+    ):
+        return None
+    group, request = table.groups[table.placements.index(known.shard)], Execute(statement.text, parameters)
+    context.execution.was_known = True
+    sessions.planned.add(tables, writes=True)
+    try:
+        if transaction is not None:
+            transaction.has_looked = True
+            return (yield from _send(sessions, group, request, Begin(transaction.isolation.value)))
+        with own.implicit(statement.text, waits=False) as transaction:
+            result = yield from _send(sessions, group, request, None)
+            yield from own.commit_implicit(transaction)
+        return result
+    except Error:
+        yield BLOCKING
+        with guarded(context, sessions, statement, writes=True):
+            raise
+
+
+def _send(sessions: GroupSessions, group: str, request: Execute, begin: Begin | None) -> Task[Result]:
+    result = yield from sessions.submit(group, request, begin=begin)
+    if result.rowcount:
+        sessions.note_write(group)
+    return result

@@ -1,0 +1,173 @@
+"""These are the requests that a node sends to its session on another node (`Session.submit`).
+
+Clients cannot send them, so the receiver trusts what they say. Each has a text, `sql`, which is shown for it and under
+which it passes the pipeline if it has no shorter path. `proxy/node/request_codec.py` puts them on the wire.
+"""
+
+from __future__ import annotations
+
+from enum import IntFlag
+from typing import ClassVar
+
+from .lazy import dataclass
+from .types import Parameters, quote_string
+
+
+class Hint(IntFlag):
+    """A hint says what the coordinator has already done or found out. The values are a part of the protocol."""
+
+    NONE = 0
+    ROWS_LOCKED = 1
+    """The transaction holds the locks of all rows that this DML writes."""
+    FOR_DDL = 2
+    """This LOCK TABLE takes the locks of DDL."""
+    PLANNED = 4
+    """This query is a fragment, which runs as it is over all shards. Of a snapshot: only fragments will read it."""
+    BOUND = 8
+    """The text was generated from a bound plan, so it names no macro, view, file or system table."""
+    OVER_VIEWS = 16
+    """The snapshot's fragments are bound and need no rowid, so it need not wait for a checkpoint."""
+    PLAIN_TYPES = 32
+    """Arrow takes the types of the result as they are, so it need not be bound twice to check them."""
+    PROFILED = 64
+    """`LastScans` will follow."""
+    MOVED_ROWS = 128
+    """This creates a temporary table of a bound plan, in a transaction that only reads and will be rolled back."""
+    BROADCAST = 256
+    """The moved rows are the smaller input of a join."""
+
+
+@dataclass(slots=True)
+class Execute:
+    """Run one statement."""
+
+    sql: str
+    parameters: Parameters = None
+    hints: Hint = Hint.NONE
+
+
+class _Plain:
+    __slots__ = ()
+    parameters: ClassVar[Parameters] = None
+    hints: ClassVar[Hint] = Hint.NONE
+
+
+@dataclass(frozen=True, slots=True)
+class Begin(_Plain):
+    """Begin a transaction at an isolation level."""
+
+    isolation: str
+
+    @property
+    def sql(self) -> str:
+        return f"BEGIN ISOLATION LEVEL {self.isolation.upper()}"
+
+
+@dataclass(frozen=True, slots=True)
+class End(_Plain):
+    """Commit or roll back the open transaction."""
+
+    commits: bool
+
+    @property
+    def sql(self) -> str:
+        return "COMMIT" if self.commits else "ROLLBACK"
+
+
+@dataclass(frozen=True, slots=True)
+class Prepare(_Plain):
+    """Prepare the open transaction."""
+
+    name: str
+
+    @property
+    def sql(self) -> str:
+        return f"PREPARE TRANSACTION {quote_string(self.name)}"
+
+
+@dataclass(frozen=True, slots=True)
+class EndPrepared(_Plain):
+    """Commit or roll back a prepared transaction."""
+
+    name: str
+    commits: bool
+
+    @property
+    def sql(self) -> str:
+        return f"{'COMMIT' if self.commits else 'ROLLBACK'} PREPARED {quote_string(self.name)}"
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """Begin a transaction on a new snapshot, and return the names of the prepared transactions.
+
+    Commits wait until `Validate`, for at most pause_ms. With 0 they do not wait, and a busy group refuses (55P03).
+    """
+
+    pause_ms: int
+    hints: Hint = Hint.NONE
+    parameters: ClassVar[Parameters] = None
+
+    @property
+    def sql(self) -> str:
+        return f"HOLD COMMITS FOR {self.pause_ms or 1} MILLISECONDS"
+
+
+@dataclass(frozen=True, slots=True)
+class Validate(_Plain):
+    """Let commits go on, and return whether none has begun since `Snapshot`."""
+
+    sql: ClassVar[str] = "HOLD COMMITS FOR 0 MILLISECONDS"
+
+
+@dataclass(frozen=True, slots=True)
+class DataVersion(_Plain):
+    """Return a text that is the same at two times only if no row has changed between them, or NULL if in doubt."""
+
+    sql: ClassVar[str] = "SELECT CAST(NULL AS VARCHAR) AS data_version"
+
+
+@dataclass(frozen=True, slots=True)
+class Call(_Plain):
+    """Call the group's local participant (`gateway/participants/requests.py`)."""
+
+    data: bytes
+    sql: ClassVar[str] = "CALL duckraft_participant(?)"
+
+
+@dataclass(frozen=True, slots=True)
+class Handover(_Plain):
+    """Make the metadata group's primary the coordinator of the sender's transaction."""
+
+    data: bytes
+    sql: ClassVar[str] = "CALL duckraft_handover(?)"
+
+
+@dataclass(frozen=True, slots=True)
+class HasWaiters(_Plain):
+    """Return whether any session waits for a lock. This is answered whatever is locked or fenced."""
+
+    sql: ClassVar[str] = "CALL duckraft_has_waiters()"
+
+
+@dataclass(frozen=True, slots=True)
+class LastScans(_Plain):
+    """Return what the previous fragment has scanned."""
+
+    sql: ClassVar[str] = "SELECT '' AS last_scans WHERE false"
+
+
+Request = (
+    Execute
+    | Begin
+    | End
+    | Prepare
+    | EndPrepared
+    | Snapshot
+    | Validate
+    | DataVersion
+    | Call
+    | Handover
+    | HasWaiters
+    | LastScans
+)

@@ -1,0 +1,63 @@
+"""This module encodes the requests between nodes (`engine/node_requests.py`) for a line of the line protocol.
+
+    {"requests": [["Begin", "read committed"], ["Execute", "DELETE FROM t WHERE id = $1", [7], 0]], "id": 1}
+
+The requests of a line run in order until one fails. The reply is that error, or the result of the last request.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any, get_args
+
+from duckraft.engine.errors import Error
+from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot
+
+from ..lines import requests
+from ..lines.rows import read_described
+from ..lines.values import described, described_parameters
+
+START = b'{"requests": '
+_KINDS = {kind.__name__: kind for kind in get_args(Request)}
+
+
+def encode(batch: Sequence[Request]) -> dict[str, Any]:
+    """Return the first fields of a line. Raises ProgrammingError for a parameter that cannot be sent."""
+    return {"requests": [*map(_encode, batch)]}
+
+
+def _encode(request: Request) -> list[Any]:
+    if type(request) is Execute:
+        return ["Execute", request.sql, described_parameters(request.parameters), int(request.hints)]
+    return [type(request).__name__, *(described(getattr(request, name)) for name in request.__match_args__)]
+
+
+def decode(line: bytes) -> requests.Statements | requests.Malformed:
+    """Read a line that begins with START."""
+    fields = json.loads(line.decode())
+    try:
+        batch = [_decode(*one) for one in fields["requests"]]
+    except Error as error:
+        return requests.Malformed(error, fields["id"])
+    arrow = fields.get("arrow", "")
+    return requests.Statements(
+        fields["id"],
+        batch[-1].sql,
+        rows_per_line=requests.MAX_ROWS_PER_LINE,
+        exact="exact" in fields,
+        arrow=requests.LOSSLESS if arrow is True else arrow,
+        exchange=fields.get("exchange"),
+        casts="casts" in fields,
+        frames=True,
+        batch=batch,
+    )
+
+
+def _decode(name: str, *values: Any) -> Request:
+    if name == "Execute":
+        return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]))
+    if name == "Snapshot":
+        return Snapshot(values[0], Hint(values[1]))
+    request: Request = _KINDS[name](*map(read_described, values))
+    return request

@@ -1,0 +1,134 @@
+"""The scheduler runs tasks (`engine/tasks.py`) on the event loop for as long as their waits are short.
+
+A task that needs a thread, or has waited for long, is handed back to its owner, which completes it in a worker. Each
+task has its own context variables. Unless a method says otherwise, it is called in the event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import select
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from duckraft.engine import interruption
+from duckraft.engine.lazy import dataclass
+from duckraft.engine.tasks import Task, complete
+
+PATIENCE_S = 0.1
+"""A task moves to a thread after once to twice this time, since timeouts are enforced only there."""
+
+_ONCE = select.EPOLLIN | select.EPOLLONESHOT
+
+
+@dataclass(slots=True, eq=False)
+class Scheduled:
+    """on_end: is called in the loop when the task has ended. to_thread: gets what completes the task otherwise."""
+
+    task: Task[None]
+    on_end: Callable[[], None]
+    to_thread: Callable[[Callable[[], None]], None]
+    context: contextvars.Context
+    is_old: bool = False
+
+
+class Scheduler:
+    """It belongs to one event loop, until it is closed."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._thread = threading.get_ident()
+        self._suspended: set[Scheduled] = set()
+        self._sweeper: asyncio.TimerHandle | None = None
+        # Other threads may close these sockets, which the loop's own readers do not survive.
+        self._sockets = select.epoll()
+        self._readers: dict[int, Scheduled] = {}
+        loop.add_reader(self._sockets.fileno(), self._read)
+
+    def start(
+        self, task: Task[None], on_end: Callable[[], None], to_thread: Callable[[Callable[[], None]], None]
+    ) -> None:
+        """Run a task up to its first wait. The arguments are as in `Scheduled`."""
+        self._step(Scheduled(task, on_end, to_thread, contextvars.Context()))
+
+    def close(self) -> None:
+        """Move all tasks to threads."""
+        for one in list(self._suspended):
+            self._move(one)
+        self._loop.remove_reader(self._sockets.fileno())
+        self._sockets.close()
+
+    def _step(self, one: Scheduled) -> None:
+        try:
+            wait: Any = one.context.run(next, one.task, one)
+        except Exception as error:
+            one.task = _raising(error)
+            wait = None
+        if wait is one:
+            one.on_end()
+        elif wait is None or self._sockets.closed:
+            self._move(one)
+        else:
+            self._suspended.add(one)
+            if self._sweeper is None:
+                self._sweeper = self._loop.call_later(PATIENCE_S, self._sweep)
+            if type(wait) is int:
+                self._watch(wait, one)
+            else:
+                wait(lambda: self._wake(one))
+
+    def _watch(self, descriptor: int, one: Scheduled) -> None:
+        try:
+            try:
+                self._sockets.modify(descriptor, _ONCE)
+            except FileNotFoundError:
+                self._sockets.register(descriptor, _ONCE)
+        except (OSError, ValueError):  # The socket is closed, as the task will find.
+            self._move(one)
+        else:
+            self._readers[descriptor] = one
+
+    def _read(self) -> None:
+        for descriptor, _ in self._sockets.poll(0, 64):
+            if (one := self._readers.pop(descriptor, None)) is not None:
+                self._resume(one)
+
+    def _wake(self, one: Scheduled) -> None:
+        """Any thread may call this."""
+        if threading.get_ident() == self._thread:
+            self._loop.call_soon(self._resume, one)
+        else:
+            with suppress(RuntimeError):  # The loop has ended, after the task moved to a thread.
+                self._loop.call_soon_threadsafe(self._resume, one)
+
+    def _resume(self, one: Scheduled) -> None:
+        if one in self._suspended:
+            self._suspended.remove(one)
+            self._step(one)
+
+    def _sweep(self) -> None:
+        for one in list(self._suspended):
+            if one.is_old:
+                self._move(one)
+            one.is_old = True
+        self._readers = {number: one for number, one in self._readers.items() if one in self._suspended}
+        self._sweeper = self._loop.call_later(PATIENCE_S, self._sweep) if self._suspended else None
+
+    def _move(self, one: Scheduled) -> None:
+        self._suspended.discard(one)
+        one.to_thread(lambda: one.context.run(_complete_here, one.task))
+
+
+def _complete_here(task: Task[None]) -> None:
+    if (running := interruption.current()) is not None:
+        running.move_to_this_thread()
+    complete(task)
+
+
+def _raising(error: Exception) -> Task[None]:
+    """Raise an error again in a thread, where the task's owner handles all errors."""
+    yield from ()
+    raise error
