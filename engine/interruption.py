@@ -96,7 +96,7 @@ class Running:
         self._lock = threading.Lock()
         self._error: QueryCanceledError | None = None
         self._busy = False
-        self._cpu = (time.CLOCK_MONOTONIC, 0.0)
+        self._cpu: tuple[int, float] | None = None
         """The CPU clock of the thread that works on it, and its reading when that began."""
         self._state = _State.STOPPABLE
         self._holds = 0
@@ -136,6 +136,8 @@ class Running:
     @property
     def cpu_s(self) -> float:
         """The CPU time of its session's thread in the present call. Any thread may ask."""
+        if self._cpu is None:
+            return 0.0
         clock, began_s = self._cpu
         try:
             return time.clock_gettime(clock) - began_s
@@ -147,11 +149,12 @@ class Running:
         """Why it must stop; None as long as it may go on."""
         return self._error
 
-    def enter(self) -> None:
+    def enter(self, *, has_thread: bool = True) -> None:
         """A call of its session begins to work on it. Raises QueryCanceledError if it must stop."""
         self._token = _current.set(self)
         self._entered_at = time.monotonic()
-        self.move_to_this_thread()
+        if has_thread:
+            self.move_to_this_thread()
         self._busy = True
         if (slot := self.slot) is not None:
             slot.resume()

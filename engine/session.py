@@ -300,7 +300,7 @@ class Session(DeprecatedLookups):
         self._begin(running, plan.shown, parameters)
         execution, context.wants_arrow = context.execution, arrow
         try:
-            running.enter()
+            running.enter(has_thread=False)
             result = yield from self.cached_plans.guard(plan, plan.task(arguments))
             if result is None:
                 running.on_end = None

@@ -26,7 +26,7 @@ from ..parser.fingerprint import without_terminator
 from ..parser.statement import Statement
 from ..types import Parameters
 from .handlers import HANDLERS
-from .routing import distribute
+from .routing import distribute, group_versions
 
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
@@ -53,7 +53,10 @@ def use_result_cache(
         return proceed(context, statement, parameters)
     from ..executor.queries.result_cache import run_cached  # Late: it is off in most programs.
 
-    return run_cached(context, cache, statement, parameters, partial(proceed, context, statement, parameters))
+    asked = context, statement, parameters
+    return run_cached(
+        context, cache, statement, parameters, partial(proceed, *asked), partial(group_versions, *asked)
+    )
 
 
 def execute(context: Context, statement: Statement, parameters: Parameters) -> Result:

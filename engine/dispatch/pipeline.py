@@ -31,8 +31,8 @@ STAGES = (
     apply_policies,
     reserve_sequences,
     rewrite,
-    distribute,
     use_result_cache,
+    distribute,
 )
 
 run: Handler = execute

@@ -5,6 +5,7 @@ They import `cluster/` late, because an embedded database never needs it.
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -52,6 +53,13 @@ def distribute(proceed: Handler, context: Context, statement: Statement, paramet
         if (result := coordinator.run(context, statement, parameters, partial(proceed, context))) is not None:
             return result
     return proceed(context, statement, parameters)
+
+
+def group_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
+    """Return what the result cache compares for a query of distributed tables, or None if it cannot be used now."""
+    from ..cluster.distributed.queries.data_versions import data_versions
+
+    return data_versions(context, statement, parameters)
 
 
 def check_is_local(context: Context, statement: Statement) -> None:

@@ -43,6 +43,7 @@ from duckraft.engine.transactions.distributed.steps import (
     Refuse,
     RollBack,
     Steps,
+    Together,
     Vote,
 )
 from duckraft.engine.transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
@@ -76,6 +77,10 @@ class Bug(Enum):
     """Transactions are prepared meanwhile, and so may be decided."""
     EXPIRY_UNNOTICED = auto()
     """Who holds too long takes what he sees for one moment."""
+    WATCH_MISSES_COMMITS = auto()
+    """The first attempt, which pauses nothing, is confirmed although there was a commit."""
+    CONFIRMED_EARLY = auto()
+    """In the first attempt, a group confirms its snapshot before the others have theirs."""
     PREPARED_IGNORED = auto()
     """What is decided, and not yet committed in all groups, is not finished before it is read."""
     DECIDED_FIRST = auto()
@@ -290,7 +295,10 @@ class Simulation:
         began_s = self._events.now_s
         found: dict[str, Sequence[Change]] = {}
         followed = [group for group in groups if self._events.chance(0.3)]
-        yield from _following(cut(groups), followed, found, is_late=self._bug is Bug.REPLICA_LATE)
+        slow = [group for group in groups if self._events.chance(0.1)]
+        yield from _following(
+            self._in_any_order(cut(groups, slow)), followed, found, is_late=self._bug is Bug.REPLICA_LATE
+        )
         self.counts["read at replicas"] += bool(found)
         for group in groups:
             if group not in found:
@@ -298,6 +306,30 @@ class Simulation:
             yield RollBack(group)
         self._check(began_s, found)
         self.counts["read"] += 1
+
+    def _in_any_order(self, steps: Steps[None]) -> Steps[None]:
+        """Let the requests of each `Together` arrive in a random order."""
+        go_on, early = partial(steps.send, None), {}
+        while True:
+            try:
+                wanted = go_on()
+            except StopIteration:
+                return
+            asks, answers, errors = wanted.asks if isinstance(wanted, Together) else [wanted], {}, []
+            for ask in self._events.rng.sample(asks, len(asks)):
+                try:
+                    answers[ask] = early.pop(ask) if ask in early else (yield ask)
+                    if self._bug is Bug.CONFIRMED_EARLY and ask == Hold(ask.group, 0):
+                        early[LetGo(ask.group)] = yield LetGo(ask.group)
+                except Error as error:
+                    errors.append(error)
+            if errors:
+                go_on = partial(steps.throw, errors[0])
+            else:
+                go_on = partial(
+                    steps.send,
+                    [answers[ask] for ask in asks] if isinstance(wanted, Together) else answers[wanted],
+                )
 
     def _settle(self) -> None:
         """What seems to have been prepared long ago is settled."""
@@ -458,10 +490,12 @@ class Simulation:
                 if self._bug is not Bug.REFUSED_BY_WORD:
                     group.decisions.setdefault(name, (False, now_s))
                 return group.decisions.get(name, (False, 0.0))[0]
-            case Hold():
+            case Hold(_, attempt):
+                if not attempt and self._events.chance(0.3):
+                    raise LockTimeoutError("the group is busy")
                 # A hold that a commit has overtaken does not come back.
                 if asker not in group.open or asker in group.holds:
-                    group.holds[asker] = now_s + HOLD_S
+                    group.holds[asker] = now_s + HOLD_S if attempt else -math.inf
                 group.open[asker] = Open(shown=tuple(group.shown))
                 return [] if self._bug is Bug.PREPARED_IGNORED else list(group.prepared)
             case LetGo():
@@ -481,7 +515,10 @@ class Simulation:
         if any(ends_s > self._clock_s(group) for ends_s in group.holds.values()):
             return True
         group.overtaken |= group.holds
-        group.holds.clear()
+        is_missed = self._bug is Bug.WATCH_MISSES_COMMITS
+        group.holds = {
+            who: ends_s for who, ends_s in group.holds.items() if is_missed and ends_s == -math.inf
+        }
         return False
 
     def _clock_s(self, group: Group) -> float:

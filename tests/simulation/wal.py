@@ -31,10 +31,12 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck, shard
 from duckraft.engine.storage import log as shard_log
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
+from duckraft.engine.tasks import BLOCKING, Signal, complete
 from duckraft.engine.transactions import commit
 from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
 from duckraft.engine.transactions.transaction import Transaction
 from duckraft.engine.transactions.transactions import Transactions
+from duckraft.engine.transactions.write_set import RowLayout, WriteSet
 from duckraft.engine.transactions.writer import ShardWriter
 from tests.engine.crashing_disk import CrashingDisk, KilledError
 
@@ -48,6 +50,8 @@ DATABASE = "0123456789abcdef0123456789abcdef"
 
 Row = tuple[int, int]
 """A shard, and the number of a transaction that has put a row there."""
+_KEY = (("number", "INTEGER"),)
+_LAYOUT = RowLayout(("main", "t"), '"main"."t"', _KEY, _KEY, "false")
 
 
 def table(number: int) -> str:
@@ -78,6 +82,10 @@ class Bug(Enum):
     """A commit does not wait for the earlier ones of its shards."""
     CHECKPOINT_OVERTAKES = auto()
     """A checkpoint does not wait for the commits in progress."""
+    LOOP_TRUSTS_WAKE_UP = auto()
+    """A commit on the event loop takes any wake-up for its fsync."""
+    LOOP_IGNORES_EARLIER = auto()
+    """A commit on the event loop does not announce its wait for an earlier one, which the same loop must finish."""
     TRUNCATES_OTHER_SHARDS = auto()
     """One shard's checkpoint deletes records that other shards need."""
     TRUNCATES_OPEN_LOADS = auto()
@@ -86,7 +94,9 @@ class Bug(Enum):
 
 _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
     Bug.NO_FSYNC: (LocalWal, "wait", lambda *_: None),
-    Bug.OUT_OF_ORDER: (commit, "_wait_for", lambda _: None),
+    Bug.OUT_OF_ORDER: (commit, "_wait_for", lambda _: iter(())),
+    Bug.LOOP_TRUSTS_WAKE_UP: (LocalWal, "is_durable", lambda *_: True),
+    Bug.LOOP_IGNORES_EARLIER: (Signal, "ready", lambda _: iter(())),
     Bug.CHECKPOINT_OVERTAKES: (commit.ShardMutex, "__enter__", lambda _: None),
     Bug.TRUNCATES_OTHER_SHARDS: (LocalWal, "retain", lambda *_: None),
     Bug.TRUNCATES_OPEN_LOADS: (
@@ -116,6 +126,7 @@ class Node:
 
     def rows(self) -> list[Row]:
         """By shard, in the order of their commits."""
+        self.transactions.show()
         queries = [f"SELECT {number}, number FROM {table(number)} ORDER BY rowid" for number in SHARDS]
         return [row for query in queries for row in duck.rows(self.instance, query)]
 
@@ -130,6 +141,18 @@ class Node:
             writer.execute(f"INSERT INTO {table(home)} VALUES ({number})")
             if is_load:
                 writer.log_all()
+        return transaction
+
+    def begin_in_memory(self, rows: Sequence[Row]) -> Transaction:
+        """Insert rows into the write sets of a new transaction."""
+        transaction = self.transactions.begin("test")
+        for home, number in rows:
+            writer = ShardWriter(
+                self.transactions.stores[home], self.instance, transaction.id, rebuilds=False
+            )
+            transaction.writers[home], writer.rows = writer, WriteSet()
+            writer.rows.put(_LAYOUT, (number,), None, (number,), None)
+            writer.record_rows(writer.rows)
         return transaction
 
     def close(self) -> None:
@@ -190,9 +213,16 @@ class Simulation:
         self._trace(event)
 
     def _step(self) -> None:
-        steps = (self._commit, self._begin, self._roll_back, self._checkpoint, self._restart)
+        steps = (
+            self._commit,
+            self._commit_on_loop,
+            self._begin,
+            self._roll_back,
+            self._checkpoint,
+            self._restart,
+        )
         try:
-            self._rng.choices(steps, (4, 3, 1, 4, 2))[0]()
+            self._rng.choices(steps, (4, 2, 3, 1, 4, 2))[0]()
             self._check(self._node)
         except (KilledError, Error):
             if not self._is_killed:
@@ -265,6 +295,48 @@ class Simulation:
         self._committed += itertools.chain(*self._in_progress)
         self._in_progress = []
 
+    def _commit_on_loop(self) -> None:
+        """Interleave the steps of commits with the WAL writer's fsyncs. Any of them may be woken too early."""
+        rng, node, tasks = self._rng, self._node, []
+        with ExitStack() as unfinished:
+            for number in itertools.islice(self._numbers, rng.randint(1, 4)):
+                rows = [(home, number) for home in rng.sample(SHARDS, rng.randint(1, len(SHARDS)))]
+                self._in_progress.append(rows)
+                tasks.append(
+                    unfinished.enter_context(
+                        closing(node.transactions.commit_task(node.begin_in_memory(rows)))
+                    )
+                )
+                if (
+                    self._step_on_loop(tasks[-1]) is BLOCKING
+                ):  # It needs a new segment, and is not logged yet.
+                    suspended = tasks[:-1]
+                    break
+            else:
+                suspended = tasks[:]
+            while suspended:
+                if rng.random() < 0.5:
+                    node.wal.log.sync(node.wal.log.last_sequence)
+                if self._step_on_loop(task := rng.choice(suspended)) is BLOCKING:
+                    suspended.remove(task)
+            for task in tasks:
+                self._count("commit on the loop" if task.gi_frame is None else "commit moved to a thread")
+                complete(task)
+                self._committed += self._in_progress.pop(0)
+
+    def _step_on_loop(self, task):
+        """Return what a task waits for next, or BLOCKING if it has ended."""
+
+        def check(is_over):
+            if not is_over:
+                raise Violation("a commit blocks the event loop, or goes on before its wait is over")
+
+        with (
+            patch.object(Signal, "wait", lambda signal: check(signal.is_set)),
+            patch.object(SegmentedLog, "sync", lambda log, sequence: check(sequence <= log.durable_sequence)),
+        ):
+            return next(task, BLOCKING)
+
     def _log_commit(self, pool: ThreadPoolExecutor, releases: ExitStack) -> Future[Any] | None:
         """Start a commit that stops after its record is appended; None if the disk was full."""
         transaction, rows = self._open.pop()
@@ -294,7 +366,7 @@ class Simulation:
         return None
 
     def _reach(self, name: str) -> None:
-        if name == "decision-appended":
+        if name == "decision-appended" and hasattr(self._stopped, "events"):
             stopped, released = self._stopped.events
             stopped.set()
             released.wait()

@@ -64,6 +64,11 @@ class Reads:
     parameters: frozenset[str] = frozenset()
     why_not: str = ""
 
+    @property
+    def is_distributed(self) -> bool:
+        """Whether its tables are. They are all of one kind."""
+        return self.tables[0].is_distributed
+
 
 class _UnknownError(Exception):
     """A part is on no list."""
@@ -84,6 +89,8 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
         return Reads(why_not="it is too deeply nested")
     if not walk.tables:
         return Reads(why_not="it reads no table")
+    if len({table.is_distributed for table in walk.tables.values()}) > 1:
+        return Reads(why_not="it reads both local and distributed tables")
     return Reads(tuple(walk.tables.values()), frozenset(walk.names), frozenset(walk.parameters))
 
 
@@ -179,9 +186,7 @@ class _Walk:
         catalog = self._catalog
         keys = [(one, name[-1]) for one in _schemas(list(name[:-1]), schema)]
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
-        tables = [table for key in keys if (table := catalog.table(*key)) is not None]
-        if any(key in catalog.grouped for key in keys):
-            raise _UnknownError(f"{name[-1]} is a distributed table")
+        tables = [table for key in keys if (table := catalog.listed_table(*key)) is not None]
         if not views and not tables:
             raise _UnknownError(f"{'.'.join(name)} is not a table or view in this database")
         self.names.add(name[-1])

@@ -2,7 +2,7 @@
 
 An answer is kept with how often each shard that it depends on had been changed *before* its query began. While these
 numbers, the definitions and the settings are the same, no commit has come since, and the query would read the same
-rows. So nobody who writes needs to know of the cache.
+rows. So nobody who writes needs to know of the cache. For distributed tables, each group counts as one shard.
 Promises: an answer from here is one that running the query now could give, in the same form.
 Leaves to others: whether the client may, and whether this node is far enough for it: both are asked before
 (`dispatch/pipeline.py`); which texts can be kept (`cacheable.py`).
@@ -28,6 +28,7 @@ from ...gateway.results.query_start import Always, WantsArrow
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...lazy import dataclass
+from ...parser.consistency import Consistency
 from ...parser.fingerprint import fingerprint
 from ...parser.names import folded
 from ...parser.statement import Statement
@@ -71,12 +72,13 @@ def run_cached(
     statement: Statement,
     parameters: Parameters,
     run: Callable[[], Result],
+    group_versions: Callable[[], Hashable | None],
 ) -> Result:
     """The result of any statement, from the cache if it is there. run: runs it. Raises errors.Error."""
     if statement.verb not in _QUERY_VERBS:
         return run()
     asked = _asked(context, statement.written, parameters)
-    if isinstance(asked, str):
+    if isinstance(asked, str) or (groups := group_versions() if asked.reads.is_distributed else ()) is None:
         cache.count("bypass")
         return run()
     gateway, wants = context.gateway, context.wants_arrow
@@ -85,6 +87,7 @@ def run_cached(
     if (
         known is not None
         and known.answer is not None
+        and known.groups == groups
         and _holds(gateway, known)
         and known.answer.suits(wants)
     ):
@@ -93,11 +96,11 @@ def run_cached(
         context.execution.was_known = True
         return known.answer.result()
     cache.count("miss")
-    homes = {home for table in asked.reads.tables for home in table.homes}
+    homes = {home for table in asked.reads.tables if not groups for home in table.homes}
     before = {home: gateway.versions.changes(home) for home in homes}
     context.execution.plan = None  # Another query of the same statement may have left its own.
     result = run()
-    needed = _needed(context, statement.written, parameters, homes)
+    needed = _needed(context, statement.written, parameters, homes) if homes else homes
     shards = tuple((home, changes) for home in needed if (changes := before[home]) is not None)
     if len(shards) < len(needed) or gateway.settings_changes.count != asked.settings:
         return result
@@ -109,7 +112,7 @@ def run_cached(
         result,
         wants,
         cache.most_bytes,
-        keep=lambda answer: put(Entry(answer, shards, is_taken=was_taken)),
+        keep=lambda answer: put(Entry(answer, shards, is_taken=was_taken, groups=groups)),
         taken=lambda: put(Entry(None, is_taken=True)) if known is None or not known.is_large else None,
     )
     if not copy.is_whole:
@@ -129,6 +132,8 @@ def told(context: Context, cache: ResultCache, sql: str, parameters: Parameters)
     asked = _asked(context, sql, parameters)
     if isinstance(asked, str):
         return f"bypass ({asked})"
+    if asked.reads.is_distributed:
+        return "depends on the groups"
     kept = [one for one in cache.in_any_form(asked.query, asked.definitions) if one.answer is not None]
     if any(_holds(context.gateway, one) for one in kept):
         return "hit"
@@ -154,6 +159,10 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
     reads = _reads(context, sql, definitions)
     if reads.why_not:
         return reads.why_not
+    if reads.is_distributed and context.reads.consistency is not Consistency.STRONG:
+        return "replicas of the groups may answer it"
+    if (sessions := context.group_sessions) is not None and (sessions.begun or sessions.reads_to_write):
+        return "the transaction is open in replication groups"
     given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
     if not reads.parameters <= {folded(str(name)) for name in given}:
         return "a parameter has no value and may refer to a variable"

@@ -42,6 +42,8 @@ class Entry:
     shards: tuple[tuple[int, int], ...] = ()
     is_taken: bool = False
     is_large: bool = False
+    groups: Hashable = ()
+    """For distributed tables, these are the data versions of the groups before the query began."""
 
 
 class ResultCache:

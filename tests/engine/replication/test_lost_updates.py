@@ -82,10 +82,10 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
     holds, has_locks = primary.replica.gateway.transactions.holds, primary.replica._has_locks
     committing, attempts = holds.committing, []
 
-    def stall():
+    def stall(commit):
         stalled.set()
         assert resumed.wait(60)
-        return committing()
+        return committing(commit)
 
     def attempt(term):
         attempts.append(log.has_all_before(term))

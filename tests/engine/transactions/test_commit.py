@@ -119,8 +119,14 @@ def test_a_transaction_that_duckdb_has_aborted_unnoticed_is_not_logged(database:
 
 
 def test_an_interrupt_while_waiting_for_an_earlier_commit_is_deferred(database: Database) -> None:
-    session, earlier = database.session(), MagicMock()
-    earlier.__enter__.side_effect = [KeyboardInterrupt, None]
+    session, earlier = database.session(), MagicMock(is_set=False)
+
+    def wait():
+        earlier.is_set = earlier.wait.call_count > 1
+        if not earlier.is_set:
+            raise KeyboardInterrupt
+
+    earlier.wait.side_effect = wait
     database.gateway.transactions.stores[0].mutex.last_commit = earlier
     with pytest.raises(KeyboardInterrupt):
         session.execute("UPDATE t SET v = 1 WHERE k = 1")

@@ -4,17 +4,43 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
 from duckraft.engine.errors import LockTimeoutError
+from duckraft.engine.tasks import complete
 from duckraft.engine.transactions.commit_holds import CommitHolds
 
 WAIT_S = 30.0
 
 
+@contextmanager
+def committing(holds):
+    task = holds.committing(iter(["inside"]))
+    assert "inside" in task
+    try:
+        yield
+    finally:
+        complete(task)
+
+
+def test_a_watch_delays_no_commit_and_is_refused_by_a_busy_database():
+    now_s = 0.0
+    holds = CommitHolds(lambda: now_s)
+    assert holds.let_go(holds.watch())
+    watch = holds.watch()
+    assert list(holds.committing(iter(()))) == []
+    assert not holds.let_go(watch)
+    with pytest.raises(LockTimeoutError):
+        holds.watch()
+    now_s = 1.0
+    with committing(holds), pytest.raises(LockTimeoutError):
+        holds.watch()
+
+
 def commit(holds: CommitHolds) -> None:
-    with holds.committing():
+    with committing(holds):
         pass
 
 
@@ -49,7 +75,7 @@ def test_a_hold_waits_for_commits_that_have_begun() -> None:
     holds, begun, may_end = CommitHolds(), threading.Event(), threading.Event()
 
     def slow() -> None:
-        with holds.committing():
+        with committing(holds):
             begun.set()
             assert may_end.wait(WAIT_S)
 
@@ -80,7 +106,7 @@ def test_the_next_hold_lets_those_go_first_who_wait() -> None:
     holds, order = CommitHolds(), list[str]()
 
     def noting() -> None:
-        with holds.committing():
+        with committing(holds):
             order.append("commit")
 
     def hold_again() -> None:

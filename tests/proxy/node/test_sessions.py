@@ -19,6 +19,7 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import exactly
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
@@ -99,7 +100,7 @@ def test_rows_go_ahead_of_the_statement_that_reads_them(serving_pair: Pair) -> N
 def begin_load(session: NodeSession) -> None:
     session.execute("CREATE TABLE t (a BIGINT CHECK (a > 0))")
     session.hand_in(batch(1))
-    session.begin_load(INSERT, None)
+    session.begin_load(Execute(INSERT))
 
 
 def hand_in_forever(session: NodeSession, rows: pa.RecordBatch) -> None:
@@ -202,7 +203,11 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
 @pytest.mark.quick
 def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
     services = pair.there._links._services
-    del services._sockets["session-with-frames"], services._sockets["session-with-rows"]
+    del (
+        services._sockets["session-with-requests"],
+        services._sockets["session-with-frames"],
+        services._sockets["session-with-rows"],
+    )
     pair.there.serve(pair.running.server)
     with pair.here.open(2, BOB, 10) as session:
         assert not session.takes_rows
@@ -212,6 +217,7 @@ def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
 @pytest.mark.quick
 @pytest.mark.parametrize("knows_frames", [True, False])
 def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_frames: bool) -> None:
+    del pair.there._links._services._sockets["session-with-requests"]
     if not knows_frames:
         del pair.there._links._services._sockets["session-with-frames"]
     pair.there.serve(pair.running.server)
@@ -278,7 +284,7 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
         raise OperationalError("there is no primary", sqlstate="57P03")
 
     with serving_pair.here.open(2, BOB, 10) as session:
-        monkeypatch.setattr(RemoteSession, "execute", refuse)
+        monkeypatch.setattr(RemoteSession, "_round_trip", refuse)
         for whose, told in (("", "there"), ("g1", "g1 is unavailable: there")):
             session.whose = whose
             with pytest.raises(OperationalError, match=f"^{told} is no primary"):

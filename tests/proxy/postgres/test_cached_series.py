@@ -52,8 +52,8 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
     def try_cached(backend: Backend, data: bytes) -> bytes | None:
         answer = usual(backend, data)
-        if answer is not None:
-            values.append(lone_execution(data)[0].values)
+        if answer is not None and (series := lone_execution(data)):
+            values.append(series[0].values)
         return answer
 
     monkeypatch.setattr(Backend, "try_cached", try_cached)
@@ -156,7 +156,7 @@ def test_a_transaction_sees_what_it_has_changed(client: Client) -> None:
     assert client.look_up(1) == usual
 
 
-def test_a_transaction_needs_a_worker_only_for_its_commit(database, client, asked):
+def test_a_transaction_needs_no_worker(database, client, asked):
     texts = ["BEGIN", "UPDATE account SET balance = balance + $1 WHERE id = 1", QUERY, "COMMIT"]
     for number, sql in enumerate(texts):
         client.ask(frames.parse(sql, f"s{number}") + frames.SYNC)
@@ -164,7 +164,7 @@ def test_a_transaction_needs_a_worker_only_for_its_commit(database, client, aske
     for _ in range(4):
         asked.clear()
         answers = [client.ask(one) for one in series]
-    assert asked == [(), (b"0",), (b"1",)]
+    assert asked == [(), (b"0",), (b"1",), ()]
     client.ask(frames.query("SET fast_path = off"))
     assert [client.ask(one) for one in series] == answers
 

@@ -6,7 +6,6 @@ import pytest
 
 from duckraft.engine.cluster.distributed.connections import loads
 from duckraft.engine.executor.remote.group_sessions import GroupSessions
-from duckraft.engine.gateway.participants.markers import LOCKED
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -45,7 +44,7 @@ def test_a_computed_write_locks_its_rows_alone_and_no_user_skips_a_lock(home, se
     session.execute("UPDATE t SET v = 0 WHERE s = 'x2'")
     assert other.execute("UPDATE t SET v = 0 WHERE id IN (3, 4, 5, 6, 7, 8, 9, 10, 11, 12)").rowcount == 10
     for key in (1, 2, 5000):
-        assert error_of(other, f"UPDATE{LOCKED} t SET v = 0 WHERE id = {key}").sqlstate == "55P03"
+        assert error_of(other, f"UPDATE /* rows locked */ t SET v = 0 WHERE id = {key}").sqlstate == "55P03"
 
 
 @pytest.mark.slow

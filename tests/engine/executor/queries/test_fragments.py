@@ -12,14 +12,15 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.executor.privileges import permission
 from duckraft.engine.executor.queries.fragments import over_shards
-from duckraft.engine.gateway.participants.markers import BOUND, BROADCAST, MOVED_ROWS, PLANNED, marked
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
 from duckraft.engine.storage import buffered
 from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.tasks import complete
 
 COORDINATOR = Client("", "lines", identity="", node="n1")
-TOTAL = marked('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', PLANNED, BOUND)
+TOTAL = Execute('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', hints=Hint.PLANNED | Hint.BOUND)
 
 
 @pytest.fixture
@@ -62,16 +63,16 @@ def on_snapshot(database: Database, client: Client = COORDINATOR) -> Session:
 
 def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Database) -> None:
     session, other = on_snapshot(database), database.session()
-    assert session.execute(TOTAL).fetchall() == [(45,)]
+    assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
     other.execute('DELETE FROM "T ""1"')
     with patch.object(permission, "admit", side_effect=AssertionError):
-        assert session.execute(TOTAL).fetchall() == [(45,)]
+        assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
 
 
 def test_a_fragment_sees_the_writes_of_its_transaction(database: Database) -> None:
     session = on_snapshot(database)
     session.execute('INSERT INTO "T ""1" (k) VALUES (100)')
-    assert session.execute(TOTAL).fetchall() == [(145,)]
+    assert complete(session.submit([TOTAL])).fetchall() == [(145,)]
 
 
 def test_markers_give_a_forwarded_user_no_privilege(database: Database) -> None:
@@ -80,21 +81,23 @@ def test_markers_give_a_forwarded_user_no_privilege(database: Database) -> None:
         database, Client("ann", "lines", identity=database.gateway.access.identity_of("ann"), node="n2")
     )
     with pytest.raises(Error) as raised:
-        session.execute(TOTAL)
+        session.execute(TOTAL.sql.replace(" ", " /* planned */ /* bound */ ", 1))
     assert raised.value.sqlstate == "42501"
 
 
 @pytest.mark.parametrize(("room_bytes", "kind"), [(1 << 20, "VIEW"), (100, "LOCAL TEMPORARY")])
-@pytest.mark.parametrize("marker", ["", BROADCAST])
+@pytest.mark.parametrize("hint", [Hint.NONE, Hint.BROADCAST])
 def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
-    database: Database, room_bytes: int, kind: str, marker: str
+    database: Database, room_bytes: int, kind: str, hint: Hint
 ) -> None:
     session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
-    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"{marker}'
+    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
     with patch.object(buffered, "_MOST_BYTES", room_bytes):
-        assert session.execute(sql, None, rows).rowcount == 100
-    fragment = marked('SELECT sum(n) FROM temp."move_1"', PLANNED, BOUND)
-    assert session.execute(fragment).fetchall() == [(4950,)]
+        assert (
+            complete(session.submit([Execute(sql, None, Hint.MOVED_ROWS | hint)], None, rows)).rowcount == 100
+        )
+    fragment = Execute('SELECT sum(n) FROM temp."move_1"', hints=Hint.PLANNED | Hint.BOUND)
+    assert complete(session.submit([fragment])).fetchall() == [(4950,)]
     listed = "SELECT table_type FROM information_schema.tables WHERE table_name = 'move_1'"
     connection = session.context.connections.gateway
     assert connection.execute(listed).fetchall() == [(kind,)]
@@ -111,6 +114,12 @@ def test_a_cancel_stops_the_arrival_of_moved_rows(database: Database) -> None:
         yield batch
         raise AssertionError("read after the cancel")
 
-    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
+    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
     with pytest.raises(QueryCanceledError):
-        session.execute(sql, None, pa.RecordBatchReader.from_batches(batch.schema, batches()))
+        complete(
+            session.submit(
+                [Execute(sql, None, Hint.MOVED_ROWS)],
+                None,
+                pa.RecordBatchReader.from_batches(batch.schema, batches()),
+            )
+        )

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import itertools
+import math
 import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 
+from duckraft.engine.cluster.distributed.transactions import consistent_snapshots
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, SerializationError
 from duckraft.engine.session import Session
+from duckraft.engine.transactions import commit_holds
 from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
 from tests.engine.cluster.distributed.bank import add, once_let_go, transfer
 from tests.engine.cluster.distributed.in_process import InProcess, _Session
+from tests.engine.transactions.test_commit_holds import committing
 
 pytestmark = pytest.mark.slow
 
@@ -38,15 +43,41 @@ def home() -> Iterator[Database]:
         one.close()
 
 
+@pytest.fixture
+def busy(monkeypatch):
+    monkeypatch.setattr(commit_holds, "_BUSY_S", math.inf)
+
+
+def test_a_query_of_idle_groups_pauses_no_commit(home, monkeypatch):
+    monkeypatch.setattr(commit_holds, "_BUSY_S", 0)
+    monkeypatch.setattr(CommitHolds, "hold", None)
+    assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
+
+
+def test_no_group_pauses_its_commits_while_a_slow_one_takes_its_snapshot(home, busy, monkeypatch):
+    execute, groups, paused = _Session.execute, home.gateway.groups.databases, []
+    clock = SimpleNamespace(monotonic=lambda: len(paused))
+
+    def slow(there, sql, *arguments, **options):
+        if there.database is groups["west"] and re.match("HOLD COMMITS FOR [1-9]", sql):
+            paused.append([name for name, one in groups.items() if one.gateway.transactions.holds._held])
+        return execute(there, sql, *arguments, **options)
+
+    monkeypatch.setattr(_Session, "execute", slow)
+    monkeypatch.setattr(consistent_snapshots, "time", clock)
+    assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
+    assert paused == [[], []]
+
+
 def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
-    home: Database, monkeypatch: pytest.MonkeyPatch
+    home: Database, busy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hold, calls = CommitHolds.hold, itertools.count()
 
     def second_fails(holds: CommitHolds, duration_s: float) -> Hold:
         if next(calls) != 1:
             return hold(holds, duration_s)
-        with holds.committing():
+        with committing(holds):
             return hold(holds, 0.0)
 
     monkeypatch.setattr(CommitHolds, "hold", second_fails)

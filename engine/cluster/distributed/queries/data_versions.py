@@ -1,0 +1,33 @@
+"""This module tells the result cache whether the groups that a query reads have changed, in one parallel round trip."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from ....catalog.grouped import groups_for
+from ....errors import Error, QueryCanceledError
+from ....executor.context import Context
+from ....executor.remote.group_sessions import sessions_of
+from ....node_requests import DataVersion
+from ....parser.statement import Statement
+from ....tasks import complete_all
+from ....types import Parameters
+from ..names.named_tables import named
+from .planning import known_group
+
+
+def data_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
+    """Return a value that stays the same only while the query's answer does, or None if a group cannot tell."""
+    if not (tables := named(context, statement)):
+        return None
+    routed = known_group(context, tables, statement.text, parameters)
+    groups, sessions = groups_for(tables) if routed is None else [routed], sessions_of(context)
+    try:
+        versions = complete_all(
+            [sessions.value(one, DataVersion(), is_harmless=True) for one in sorted(set(groups))]
+        )
+    except QueryCanceledError:
+        raise
+    except Error:  # The query reports it, if it needs that group.
+        return None
+    return None if None in versions else tuple(versions)
