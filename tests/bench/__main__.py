@@ -38,6 +38,7 @@ from . import (
     pgbench,
     planners,
     point,
+    points,
     quack,
     reads,
     reshard,
@@ -225,6 +226,13 @@ def cache_command(shards: int, rows: int, runs: int) -> None:
 def point_command(shards: int, rows: int, iterations: int) -> None:
     """Select one row by its key."""
     point.run(shards, rows, iterations)
+
+
+@main.command("points")
+@click.option("--runs", default=30, show_default=True, type=click.IntRange(min=1))
+def points_command(runs: int) -> None:
+    """Run statements with UUID keys, serial keys, ON CONFLICT and jsonb on a server."""
+    points.run(runs)
 
 
 @main.command("start")
