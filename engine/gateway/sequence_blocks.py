@@ -12,6 +12,7 @@ Leaves to others: making and dropping sequences (`commands/ddl/sequences.py`).
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -115,6 +116,12 @@ class SequenceBlocks:
             reserved = {key: last for key, (_, last) in blocks.items()}
             self._gateway.catalogs.amend(lambda catalog: _reserving(catalog, reserved))
             self._blocks.update(blocks)
+
+    def has_reserved(self, name: str, values: Iterable[int]) -> bool:
+        """Return whether values that were drawn from the sequence of this unqualified name need no `settle`."""
+        keys = [one.key for one in self._gateway.catalog.sequences if one.key[1] == name.lower()]
+        block = self._blocks.get(keys[0]) if len(keys) == 1 else None
+        return block is not None and all(min(block) <= value <= max(block) for value in values)
 
     def with_reserved(self, catalog: Catalog) -> Catalog:
         """A catalog that was made before others may have drawn, with what is reserved by now."""

@@ -1,4 +1,4 @@
-"""An INSERT of VALUES whose values from sequences are drawn before it runs, and written into its text.
+"""An INSERT of VALUES whose serial values or random UUID keys are drawn before it runs, and written into its text.
 
 So its keys are known in time to find their shards, and to lock these rows in the place of the whole table.
 Leaves to others: that no value is given twice (`gateway/sequence_blocks.py`).
@@ -7,9 +7,10 @@ Leaves to others: that no value is given twice (`gateway/sequence_blocks.py`).
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
+from uuid import uuid4
 
 from ...errors import Error
 from ...gateway.columns import Described, Insertable, described_columns
@@ -30,6 +31,8 @@ Drawn = tuple[str, str]
 Ask = Callable[[str], Sequence[str | None]]
 """Gives the one column of a query."""
 
+RANDOM_UUIDS = frozenset({"gen_random_uuid", "uuid", "uuidv4"})
+"""These functions return a UUID of version 4."""
 _MOST_ROWS = 256
 LONGEST_TEXT = 1 << 16
 
@@ -49,8 +52,10 @@ class Listed:
     def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
         """The statement with literals for all that is drawn. Raises errors.Error."""
         literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
-        if not literals:
-            return text
+        return self.with_literals(parts, text, literals) if literals else text
+
+    def with_literals(self, parts: InsertParts, text: str, literals: Mapping[Drawn, Iterator[str]]) -> str:
+        """Return the statement with these literals for what is drawn."""
         values = (
             ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
             for row in self.rows
@@ -61,8 +66,11 @@ class Listed:
         return f"{text[: parts.body_start]} {body}{text[parts.body_start + len(parts.body) :]}"
 
 
-def listed(described: Described, parts: InsertParts) -> Listed | None:
-    """The rows of an INSERT of VALUES, with the columns that it leaves to sequences; None if they cannot be told."""
+def listed(described: Described, parts: InsertParts, random: Sequence[Insertable] = ()) -> Listed | None:
+    """The rows of an INSERT of VALUES, with the columns that it leaves to sequences; None if they cannot be told.
+
+    random: further columns whose defaults are drawn.
+    """
     reader = Reader(parts.body)
     at = reader.find(0, "VALUES") or 0
     is_default = reader.word(at - 1) == "DEFAULT"
@@ -70,12 +78,16 @@ def listed(described: Described, parts: InsertParts) -> Listed | None:
     omitted = left_to_sequences(described, named)
     known = {one.column.name.lower(): one for one in described.insertable}
     columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
+    omitted += [one for one in random if one not in columns]
     spans = [[]] if is_default else _listed_rows(reader, at + 1)
     if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
         return None
     rows = [
         [
-            *(_item(reader, span, column) for span, column in zip(row, columns, strict=True)),
+            *(
+                _item(reader, span, column, column in random)
+                for span, column in zip(row, columns, strict=True)
+            ),
             *map(_default, omitted),
         ]
         for row in spans
@@ -84,16 +96,21 @@ def listed(described: Described, parts: InsertParts) -> Listed | None:
 
 
 @contextmanager
-def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
-    """A change, with its serial values if it inserts a few rows and draws nothing else. Raises errors.Error."""
-    text = statement.text
-    may_draw = statement.kind is StatementKind.INSERT and context.gateway.catalog.sequences
-    parts = statement.insert if may_draw and len(text) <= LONGEST_TEXT else None
-    found = None if parts is None else drawing_keys(context, parts)
-    if parts is None or found is None:
+def keys_drawn(context: Context, statement: Statement, *, reserves: bool = False) -> Iterator[Statement]:
+    """Yield a write, with its generated keys if it inserts a few rows and draws nothing else. Raises errors.Error.
+
+    reserves: whether serial values are made durable at once, which the commit of a write set does not do.
+    """
+    text, written = statement.text, None
+    parts = statement.insert if statement.kind is StatementKind.INSERT and len(text) <= LONGEST_TEXT else None
+    if parts is not None:
+        if context.gateway.catalog.sequences and (found := drawing_keys(context, parts)):
+            written = found.written(parts, text, partial(_draw_reserved if reserves else _draw, context))
+        else:
+            written = _with_random_keys(context, parts, text)
+    if parts is None or written is None:
         yield statement
         return
-    written = found.written(parts, text, partial(_draw, context))
     try:
         yield statement.in_words(written)
     except Error as error:
@@ -110,6 +127,37 @@ def _draw(context: Context, query: str) -> list[str | None]:
     values = [one for (one,) in duck.rows(context.connections.gateway, query)]
     last_value.record(context, values)
     return values
+
+
+def _draw_reserved(context: Context, query: str) -> list[str | None]:
+    values, sequences = _draw(context, query), context.gateway.sequences
+    numbers = [int(one) for one in values if one and one.isdecimal()]
+    # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
+    if len(numbers) < len(values) or not all(
+        sequences.has_reserved(name[-1], numbers) for name in sequence_names(query)
+    ):
+        sequences.settle()
+    return values
+
+
+def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | None:
+    """Return the statement with literals for a shard key that defaults to a random UUID, or None if it needs none."""
+    gateway = context.gateway
+    table = gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
+    keys = {one.name for one in table.strategy.key if one.type == "UUID"} if table else ()
+    if table is None or not keys or context.has_own_state or any(map(gateway.has_macro, RANDOM_UUIDS)):
+        return None
+    described = described_columns(gateway, table)
+    random = [
+        one
+        for one in described.insertable
+        if one.column.name in keys and (one.default or "").removesuffix("()") in RANDOM_UUIDS
+    ]
+    found = listed(described, parts, random) if random else None
+    if found is None or len(found.rows) > _MOST_ROWS or found.counts.keys() != {*map(_default, random)}:
+        return None
+    literals = (f"'{uuid4()}'" for _ in range(found.counts.total()))
+    return found.with_literals(parts, text, dict.fromkeys(found.counts, literals))
 
 
 def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
@@ -148,14 +196,14 @@ def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | No
     return [reader.listed(first + 1, last - 1) for first, last in spans]
 
 
-def _item(reader: Reader, span: tuple[int, int], column: Insertable | None) -> str | Drawn:
+def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool) -> str | Drawn:
     """A value of a row as it is written, or what is to be drawn for it."""
     piece = reader.piece(*span)
     written = "" if piece is None else piece.text
     if column is None:
         return written
     if written.upper() == "DEFAULT":
-        return _default(column) if _draws(column) else written
+        return _default(column) if is_random or _draws(column) else written
     has_parameters = any(lexeme.kind is Kind.PARAMETER for lexeme in reader.lexemes[slice(*span)])
     is_call = any(lexeme.kind is Kind.WORD and draws(lexeme.text) for lexeme in reader.lexemes[slice(*span)])
     return (written, column.column.type) if is_call and not has_parameters else written
