@@ -49,12 +49,12 @@ class DollarParameters(DuckDB):
         HEREDOC_STRINGS: ClassVar = []
 
 
-def parse(text: str) -> exp.Expr | None:
+def parse(text: str, dialect: type[DuckDB] | None = None) -> exp.Expr | None:
     """The one statement that `text` is; None if sqlglot cannot tell, or would take too long."""
     if len(text) > _SHORT_TEXT and _is_costly(significant(text)):
         return None
     try:
-        statements = sqlglot.parse(text, read=_dialect_of(text))
+        statements = sqlglot.parse(text, read=dialect or _dialect_of(text))
     except (SqlglotError, RecursionError, ValueError, IndexError):  # An IndexError for `SHOW ALL`.
         return None
     return statements[0] if len(statements) == 1 else None

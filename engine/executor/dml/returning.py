@@ -17,10 +17,15 @@ from ...gateway.results.row_source import ARROW_BATCH_ROWS
 from ...parser.lexer import Kind, significant
 from ...storage.returning import INEXACT, Kept, as_arrow
 from ...storage.rows import without_views
-from ...types import Row
+from ...types import Column, Row
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+
+def needs_exact(wants: WantsArrow | None, columns: Sequence[Column]) -> bool:
+    """Return whether Python's values of these returned columns may not be enough for a client."""
+    return wants == query_start.exactly or any(INEXACT.search(column.type) for column in columns)
 
 
 def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> WantsArrow | None:

@@ -9,21 +9,28 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
+from functools import partial
 from typing import Any
+from uuid import uuid4
 
 from sqlglot import exp
 
+from ....errors import DataError, ProgrammingError
 from ....gateway.results.exact import are_exact
 from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
 from ....parser.names import folded
+from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
-from ....types import Column
+from ....types import Column, Row
+from ..drawn_values import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count
+from .calls import StatementCompiler
 from .expressions import NULL, Arguments, Compiler, Evaluate
 from .row_sets import RowSet, aggregate_of, comparable
-from .tables import PointTable, parsed, scope_of
-from .values import SIGNED, UnsupportedError
+from .syntax import CALL_PREFIX, parsed
+from .tables import PointTable, scope_of
+from .values import SIGNED, UnsupportedError, checked
 
 Values = Callable[[Arguments], Sequence[Any]]
 Describe = Callable[[str], list[Column]]
@@ -31,6 +38,8 @@ Describe = Callable[[str], list[Column]]
 
 MOST_READ_KEYS = 256
 """DuckDB is faster for a query of more."""
+_MOST_DOCUMENTS = 8
+"""DuckDB is faster at applying JSON operators to more rows."""
 
 _CLAUSES: dict[type, tuple[str, ...]] = {
     exp.Select: ("expressions", "from_", "where", "limit", "order", "distinct"),
@@ -51,7 +60,8 @@ class PointPlan:
     their numbers. is_zoned: whether it is right only in the time zone UTC. checks_keys: whether an INSERT can violate a
     constraint that spans shards. has_plain_output: whether Arrow made of the result's values is that of DuckDB.
     key_set: in a query of several keys, the position of the column that tells them apart, and what gives its values.
-    row_set: what makes the result of such a query.
+    row_set: what makes the result of such a query. computed: the result columns that are expressions, whose positions
+    follow those of the row. is_random: whether it generates a UUID.
     """
 
     table: PointTable
@@ -69,6 +79,12 @@ class PointPlan:
     checks_keys: bool = False
     key_set: tuple[int, Values] | None = None
     row_set: RowSet = field(default_factory=RowSet)
+    computed: list[Evaluate] = field(default_factory=list)
+    is_random: bool = False
+
+    def extended(self, arguments: Arguments, row: Row) -> Row:
+        """Return a row followed by its computed result columns. Raises UnsupportedError."""
+        return (*row, *[value(arguments, row) for value in self.computed]) if self.computed else row
 
 
 def compile_shape(
@@ -88,7 +104,7 @@ def compile_shape(
         raise UnsupportedError(_NO_POINT)
     table = find(tuple(filter(None, (target.text("catalog"), target.text("db"), target.name))))
     slots = {marker.strip("'"): at for at, marker in enumerate(markers, count)}
-    compiler = Compiler({}, slots, dict(zip(markers, literals, strict=True)))
+    compiler = StatementCompiler({}, slots, dict(zip(markers, literals, strict=True)))
     plan, scope = PointPlan(table, root.key.upper(), count), scope_of(table.columns, "", target.alias_or_name)
     if isinstance(root, exp.Insert):
         _insert(plan, compiler, listed, _require(root.expression, exp.Values, "expressions"))
@@ -102,13 +118,26 @@ def compile_shape(
     if plan.key_set is not None and any(item.find(exp.AggFunc) for item in root.expressions):
         _aggregates(plan, compiler, root, describe)
     else:
-        _output(plan, compiler, root)
+        name = partial(_column_name, describe, with_literals(shape, literals), compiler.written(target))
+        _output(plan, compiler, root, name)
     if isinstance(root, exp.Select):
         _order_and_limit(plan, compiler, root)
+    if plan.key_set is not None and root.find(exp.Lambda, exp.JSONExtract, exp.JSONExtractScalar):
+        at, keys = plan.key_set
+        plan.key_set = at, lambda arguments: checked(found := keys(arguments), len(found) <= _MOST_DOCUMENTS)
+    if compiler.constants:
+        plan.rows[0][0] = partial(_after_constants, compiler.constants, plan.rows[0][0])
     plan.has_plain_output = are_exact(plan.columns, [])
     plan.fixed = {at: one for at, one in enumerate(literals) if at + count not in compiler.used}
     plan.is_zoned |= compiler.is_zoned
     return plan
+
+
+def _after_constants(constants: Sequence[Evaluate], value: Evaluate, arguments: Arguments, row: Row) -> Any:
+    """Check the constants with the first value of the key, which every execution evaluates."""
+    for constant in constants:
+        constant(arguments, row)
+    return value(arguments, row)
 
 
 def _require(node: object, kind: type[exp.Expr], *parts: str) -> exp.Expr:
@@ -143,13 +172,16 @@ def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) 
     is_word = isinstance(node, exp.Var) or (
         isinstance(node, exp.Column) and not node.table and not node.this.quoted
     )
-    if node is not None and not (is_word and node.name.upper() == "DEFAULT"):
-        return compiler.value(node, kind)
-    if (default := plan.table.defaults.get(plan.table.columns[at].name)) is None:
-        return NULL.evaluate
-    constants = Compiler({})
-    value = constants.value(parsed(default), kind)
-    plan.is_zoned |= constants.is_zoned
+    if node is None or (is_word and node.name.upper() == "DEFAULT"):
+        if (default := plan.table.defaults.get(plan.table.columns[at].name)) is None:
+            return NULL.evaluate
+        compiler, node = Compiler({}), parsed(default)
+    is_call = isinstance(node, exp.Anonymous) and not node.expressions
+    if is_call and kind == "UUID" and node.name.removeprefix(CALL_PREFIX).lower() in RANDOM_UUIDS:
+        plan.is_random = True
+        return lambda _arguments, _row: uuid4()
+    value = compiler.value(node, kind)
+    plan.is_zoned |= compiler.is_zoned
     return value
 
 
@@ -252,14 +284,42 @@ def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
         plan.assigned[at] = _value(plan, compiler, at, assignment.expression)
 
 
-def _output(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+def _column_name(describe: Describe, sql: str, table: str, number: int) -> str:
+    """Ask DuckDB for the name of a query's column that has no alias."""
+    reader = Reader(sql)
+    spans = reader.listed(1, reader.find(0, "FROM") or reader.end)
+    if number >= len(spans) or (item := reader.piece(*spans[number])) is None:
+        raise UnsupportedError(_NO_POINT)
+    try:
+        return describe(f"SELECT {item.text} FROM {table}")[0].name
+    except (DataError, ProgrammingError):
+        raise UnsupportedError("DuckDB rejects a result column") from None
+
+
+def _computed(plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name: Callable[[], str]) -> None:
+    used = set(compiler.used)
+    value, kind = compiler.output(item.unalias())
+    if not item.alias:
+        # DuckDB names a column of RETURNING after the bound expression, unlike that of a query.
+        if plan.verb != "SELECT" or item.find(exp.Placeholder, exp.Parameter):
+            raise UnsupportedError("a computed result column has no alias")
+        compiler.used = used  # The name contains the literals, so the plan is valid only for these.
+    plan.output.append(len(plan.table.columns) + len(plan.computed))
+    plan.computed.append(value)
+    plan.columns.append(Column(item.alias or name(), kind))
+
+
+def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: Callable[[int], str]) -> None:
     listed = root if isinstance(root, exp.Select) else root.args.get("returning")
-    for item in listed.expressions if listed else ():
+    for number, item in enumerate(listed.expressions if listed else ()):
+        if item.alias.isdigit():  # It may stand for a literal.
+            raise UnsupportedError("an alias is a string")
+        if not isinstance(item.unalias(), exp.Star | exp.Column):
+            _computed(plan, compiler, item, partial(name, number))
+            continue
         is_star = isinstance(item, exp.Star) and not any(item.args.values())
         for one in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
             at, kind = compiler.column(one.unalias())
-            if one.alias.isdigit():  # It may stand for a literal.
-                raise UnsupportedError("an alias is a string")
             plan.output.append(at)
             plan.columns.append(Column(one.alias or plan.table.columns[at].name, plan.table.columns[at].type))
             plan.is_zoned |= kind == "TIMESTAMPTZ"

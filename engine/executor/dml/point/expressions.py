@@ -7,6 +7,7 @@ operands, so that it does not miss an error which DuckDB finds by folding consta
 from __future__ import annotations
 
 import operator
+import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from decimal import Decimal
@@ -18,31 +19,13 @@ from sqlglot import exp
 from ....lazy import dataclass
 from ....parser.fingerprint import literal_value
 from ....parser.names import folded
-from ....planner.parsing import DIALECT
 from ....types import Row
-from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, decimal_size, type_name
+from .syntax import CALL_PREFIX, Verbatim
+from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, checked, decimal_size, type_name
 
 Arguments = Sequence[Any]
 """The parameters of a statement, the values of its literals, and last its time."""
 Evaluate = Callable[[Arguments, Row], Any]
-
-FUNCTIONS = frozenset(
-    {
-        "+",
-        "-",
-        "*",
-        "now",
-        "get_current_timestamp",
-        "length",
-        "unnest",
-        "count",
-        "count_star",
-        "sum",
-        "min",
-        "max",
-    }
-)
-"""What a user's macro could replace."""
 
 _COMPARISONS = {
     exp.EQ: operator.eq,
@@ -60,11 +43,15 @@ _NARROW_WIDTH, _SMALL_SCALE = 18, 12
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """type: None for a literal or a parameter, which takes the type of its context. slot: of such an argument."""
+    """type: None for a literal or a parameter, which takes the type of its context. slot: of such an argument.
+
+    is_constant: it is an argument, or a function of one alone.
+    """
 
     evaluate: Evaluate
     type: str | None = None
     slot: int | None = None
+    is_constant: bool = False
 
 
 NULL = Term(lambda _arguments, _row: None)
@@ -88,6 +75,10 @@ class Compiler:
         """Whether a result is right only in the time zone UTC."""
         self.used: set[int] = set()
         """The slots that may have any value."""
+        self.is_lazy = False
+        """Whether an operand may go unevaluated, as in a branch of CASE."""
+        self.constants: list[Evaluate] = []
+        """These convert the arguments from then on. DuckDB may reject those even where no row needs them."""
         self._slots = slots
         self._written = written or {}
 
@@ -115,7 +106,7 @@ class Compiler:
 
     def written(self, node: exp.Expr) -> str:
         """The SQL of an expression with its real literals."""
-        sql = node.sql(dialect=DIALECT)
+        sql = re.sub(f"(?i){CALL_PREFIX}", "", node.sql(dialect=Verbatim))
         for marker, literal in reversed(list(self._written.items())):
             sql = sql.replace(marker, literal)
         return sql
@@ -157,10 +148,20 @@ class Compiler:
             return term
         if (term.type, kind) == ("TIMESTAMPTZ", "TIMESTAMP"):
             self.is_zoned = True
-            return _unary(lambda value: value.replace(tzinfo=None), term, kind)
+            return unary(lambda value: value.replace(tzinfo=None), term, kind)
+        if (term.type, kind) == ("JSON", "VARCHAR"):
+            return Term(term.evaluate, kind)
         if (cast := cast_to(kind)) is None or term.type == "JSON":
             raise UnsupportedError(f"only DuckDB can cast to {kind}")
-        return _unary(cast, term, kind)
+        return self._converted(cast, term, kind)
+
+    def _converted(self, convert: Callable[[Any], Any], term: Term, kind: str) -> Term:
+        converted = unary(convert, term, kind)
+        if self.is_lazy and term.is_constant:
+            if self.constants and self.constants[-1] is term.evaluate:
+                self.constants.pop()
+            self.constants.append(converted.evaluate)
+        return converted
 
     def _unified(self, *nodes: exp.Expr) -> list[Term]:
         for node in nodes:
@@ -169,11 +170,13 @@ class Compiler:
             ):  # sqlglot and DuckDB group `a = b IS NULL` differently.
                 raise self._unsupported(node)
         terms = [self._term(node) for node in nodes]
+        if all(node.is_number for node in nodes):
+            return [self._cast(term, "INTEGER") for term in terms]
         return [self._operand(term, _common_type(terms)) for term in terms]
 
     def _operand(self, term: Term, kind: str) -> Term:
         if term.type is None and kind.startswith("DECIMAL"):
-            term = _unary(partial(_within_scale, decimal_size(kind)[1]), term, None)
+            term = unary(partial(_within_scale, decimal_size(kind)[1]), term, None)
         return self._cast(term, kind)
 
     def _boolean(self, node: exp.Expr) -> Term:
@@ -182,26 +185,35 @@ class Compiler:
         return term
 
     def _comparison(self, node: Any) -> Term:
-        return _binary(_COMPARISONS[type(node)], self._unified(node.left, node.right), "BOOLEAN")
+        return binary(_COMPARISONS[type(node)], self._unified(node.left, node.right), "BOOLEAN")
 
     def _between(self, node: exp.Expr) -> Term:
         value, low, high = self._unified(node.this, node.args["low"], node.args["high"])
         return _connected(
-            [_binary(operator.le, pair, "BOOLEAN") for pair in ((low, value), (value, high))], False
+            [binary(operator.le, pair, "BOOLEAN") for pair in ((low, value), (value, high))], False
         )
 
     def _in(self, node: exp.Expr) -> Term:
         value, *listed = self._unified(node.this, *node.expressions)
-        return _connected([_binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
+        return _connected([binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
 
-    def _is_null(self, node: exp.Expr) -> Term:
-        if not isinstance(node.expression, exp.Null):
+    def _is(self, node: exp.Expr) -> Term:
+        if isinstance(node.this, exp.Predicate | exp.Not) or not isinstance(
+            node.expression, exp.Null | exp.Boolean
+        ):
             raise self._unsupported(node)
-        value = self._unified(node.this)[0].evaluate
-        return Term(lambda arguments, row: value(arguments, row) is None, "BOOLEAN")
+        wanted = node.expression.to_py()
+        term = self._term(node.this) if wanted is None else self._boolean(node.this)
+        if term.type is None:  # DuckDB's client binds NaN as NULL.
+            term = unary(lambda one: checked(one, type(one) in (str, int)), term, None)
+        value = term.evaluate
+        return Term(lambda arguments, row: value(arguments, row) is wanted, "BOOLEAN")
 
     def _coalesce(self, node: exp.Expr) -> Term:
-        terms = self._unified(node.this, *node.expressions)
+        nodes = [node.this, *node.expressions]
+        terms = [*map(self._term, nodes)]
+        if any(term.type != "JSON" for term in terms):
+            terms = [self._operand(term, _common_type(terms)) for term in terms]
 
         def first(arguments: Arguments, row: Row) -> Any:
             values = [term.evaluate(arguments, row) for term in terms]
@@ -212,15 +224,17 @@ class Compiler:
     def _length(self, node: exp.Expr) -> Term:
         if (term := self._term(node.this)).type != "VARCHAR":
             raise self._unsupported(node)
-        return _unary(len, term, "BIGINT")
+        return unary(len, term, "BIGINT")
 
     def _negated(self, node: exp.Expr) -> Term:
         if not (isinstance(node.this, exp.Literal) and node.this.is_number):
             raise self._unsupported(node)
-        return _unary(negated, self._term(node.this), None)
+        return unary(negated, self._term(node.this), None)
 
     def _arithmetic(self, node: exp.Expr) -> Term:
         terms = [self._term(node.this), self._term(node.expression)]
+        if isinstance(node, exp.Add) and [term.type for term in terms] == ["INTEGER", "UBIGINT"]:
+            return binary(operator.add, terms, "HUGEINT")
         kind = _common_type(terms)
         is_decimal, cast = kind.startswith("DECIMAL"), cast_to(kind)
         functions: Mapping[Any, Callable[[Any, Any], Any]] = (
@@ -229,8 +243,8 @@ class Compiler:
         function = functions.get(type(node))
         if function is None or cast is None or not (is_decimal or kind in (*SIGNED, "DOUBLE")):
             raise self._unsupported(node)
-        terms = [self._operand(term if term.type else _unary(_number, term, None), kind) for term in terms]
-        return _binary(lambda left, right: cast(function(left, right)), terms, kind)
+        terms = [self._operand(term if term.type else unary(_number, term, None), kind) for term in terms]
+        return binary(lambda left, right: cast(function(left, right)), terms, kind)
 
 
 def negated(value: Any) -> Any:
@@ -268,29 +282,37 @@ def _common_type(terms: Sequence[Term]) -> str:
                 "DuckDB may round an operand to leave room for the integer digits of another"
             )
         return f"DECIMAL({max(widths)},{max(scales)})"
-    if len(kinds) != 1 or "JSON" in kinds:
+    if len(kinds) != 1 or "JSON" in kinds or not all(map(cast_to, kinds)):
         raise UnsupportedError("the types of two operands differ, or are unknown")
     return kinds.pop()
 
 
 def _argument(at: int) -> Term:
-    return Term(lambda arguments, _: arguments[at], None, at)
+    return Term(lambda arguments, _: arguments[at], None, at, is_constant=True)
 
 
 def _constant(value: Any, kind: str | None = None) -> Term:
     return Term(lambda _arguments, _row: value, kind)
 
 
-def _unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
+def unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
+    """Apply a function to one operand unless that is NULL."""
     if (at := term.slot) is not None:
-        return Term(lambda arguments, _: None if arguments[at] is None else function(arguments[at]), kind)
+        return Term(
+            lambda arguments, _: None if arguments[at] is None else function(arguments[at]),
+            kind,
+            is_constant=True,
+        )
     operand = term.evaluate
     return Term(
-        lambda arguments, row: None if (one := operand(arguments, row)) is None else function(one), kind
+        lambda arguments, row: None if (one := operand(arguments, row)) is None else function(one),
+        kind,
+        is_constant=term.is_constant,
     )
 
 
-def _binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str) -> Term:
+def binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str) -> Term:
+    """Apply a function to two operands unless one is NULL."""
     first, second = (term.evaluate for term in terms)
 
     def evaluate(arguments: Arguments, row: Row) -> Any:
@@ -320,7 +342,7 @@ _NODES: dict[type, Callable[[Compiler, Any], Term]] = {
     exp.Anonymous: Compiler._now,
     exp.Between: Compiler._between,
     exp.In: Compiler._in,
-    exp.Is: Compiler._is_null,
+    exp.Is: Compiler._is,
     exp.Coalesce: Compiler._coalesce,
     exp.Length: Compiler._length,
     exp.Neg: Compiler._negated,
@@ -328,7 +350,7 @@ _NODES: dict[type, Callable[[Compiler, Any], Term]] = {
     exp.Boolean: lambda _, node: _constant(node.this, "BOOLEAN"),
     exp.Paren: lambda self, node: self._term(node.this),
     exp.Cast: lambda self, node: self._cast(self._term(node.this), type_name(self.written(node.to))),
-    exp.Not: lambda self, node: _unary(operator.not_, self._boolean(node.this), "BOOLEAN"),
+    exp.Not: lambda self, node: unary(operator.not_, self._boolean(node.this), "BOOLEAN"),
     exp.And: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], False),
     exp.Or: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], True),
     **dict.fromkeys(_COMPARISONS, Compiler._comparison),

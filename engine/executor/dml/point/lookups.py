@@ -39,6 +39,6 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
     plan = found and context.gateway.shared(PointPlans).compile(*found)
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:
         return None
-    if plan.filters or plan.key_set is not None or len(plan.table.layout.key) != 1:
+    if plan.filters or plan.computed or plan.key_set is not None or len(plan.table.layout.key) != 1:
         return None
     return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)

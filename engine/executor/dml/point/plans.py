@@ -22,12 +22,13 @@ from ....storage import duck
 from ....types import Column
 from ..events import has_triggers
 from ..keys.row_changes import change_of
-from ..shapes import CAPACITY, LONGEST_TEXT
+from ..shapes import CAPACITY
 from .compiler import PointPlan, compile_shape
 from .tables import PointTable, describe
 from .values import UnsupportedError
 
-_DRAWS_KEYS = "its keys come from a sequence"
+LONGEST_SHAPE = 16_384
+"""The translation of one `jsonb` operator has up to 5,000 characters."""
 
 
 @dataclass(slots=True)
@@ -37,6 +38,7 @@ class _Known:
     version: int
     plans: dict[str, PointPlan | str | None] = field(default_factory=lambda: BoundedCache(CAPACITY))
     tables: dict[tuple[str, str], PointTable | str] = field(default_factory=dict)
+    draws_keys: dict[str, bool] = field(default_factory=lambda: BoundedCache(CAPACITY))
 
 
 class PointPlans:
@@ -48,13 +50,15 @@ class PointPlans:
 
     def accept(self, shape: str, *, draws_keys: bool = False) -> None:
         """DuckDB has run a statement of this shape."""
-        plans = self._current().plans
-        if shape not in plans and len(shape) <= LONGEST_TEXT:
-            plans[shape] = _DRAWS_KEYS if draws_keys else None
+        known = self._current()
+        if shape not in known.plans and len(shape) <= LONGEST_SHAPE:
+            known.plans[shape] = None
+            if draws_keys:
+                known.draws_keys[shape] = True
 
     def draws_keys(self, shape: str) -> bool:
         """Whether it is that of an INSERT for `drawn_values.keys_drawn`."""
-        return self._current().plans.get(shape) is _DRAWS_KEYS
+        return shape in self._current().draws_keys
 
     def find(self, shape: str, literals: Sequence[str]) -> PointPlan | None:
         """The plan of an accepted shape, if it has one. Raises errors.Error."""
@@ -81,7 +85,9 @@ class PointPlans:
             return "it fires a trigger"
         change = change_of(statement)
         plan.checks_keys = bool(self._gateway.shared(KeptKeys).of(plan.table.table).broken_by(change))
-        if plan.checks_keys and (plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:]):
+        if plan.checks_keys and (
+            plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:] or plan.is_random
+        ):
             return "it can violate a foreign key, or a unique key that spans shards"
         return plan
 

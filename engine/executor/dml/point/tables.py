@@ -18,10 +18,7 @@ from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_
 from ....gateway.shards.names import user_table
 from ....lazy import dataclass
 from ....parser.constraints import indexed_columns
-from ....parser.mentions import references_in
 from ....parser.names import folded
-from ....parser.references import Sort
-from ....planner.parsing import parse
 from ....sharding import CANNOT_TELL
 from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
@@ -29,11 +26,9 @@ from ....transactions.write_set import RowLayout
 from ....types import Column, Row, quote_identifier
 from ..targets import WriteTargets
 from .capture import PointCapture
-from .expressions import FUNCTIONS, Compiler, Evaluate
+from .expressions import Compiler, Evaluate
+from .syntax import FUNCTIONS, parsed
 from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
-
-_KEYWORDS = frozenset({"and", "or", "not", "in", "between", "cast", "coalesce", "conflict"})
-"""Those that stand before a parenthesis."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -145,16 +140,6 @@ def scope_of(
         for at, one in enumerate(columns, first)
         for qualifier in qualifiers
     }
-
-
-def parsed(sql: str) -> exp.Expr:
-    """A statement or an expression. Raises UnsupportedError."""
-    if (root := parse(sql)) is None:
-        raise UnsupportedError("only DuckDB can parse it")
-    for one in references_in(sql).names:  # sqlglot reads some other functions as these.
-        if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
-            raise UnsupportedError(f"only DuckDB can evaluate {name}()")
-    return root
 
 
 def _check(columns: tuple[Column, ...], text: str) -> Evaluate:

@@ -16,6 +16,7 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from ....storage import duck
 from ....transactions.row_cache import LONGEST_BYTES, is_long_sql
 
 Cast = Callable[[Any], Any]
@@ -27,7 +28,12 @@ UTC = ZoneInfo("UTC")
 EXACT = Context(prec=80)
 """For decimal arithmetic, whatever the program around has set."""
 
-_ALIASES = {"TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ", "INT": "INTEGER", "TEXT": "VARCHAR"}
+_ALIASES = {
+    "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ",
+    "INT": "INTEGER",
+    "TEXT": "VARCHAR",
+    "TEXT[]": "VARCHAR[]",
+}
 _DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
 _WHOLE = re.compile(r"-?[0-9]{1,18}")
 _NUMBER = re.compile(r"-?[0-9]{1,38}(?:\.[0-9]{1,38})?")
@@ -35,6 +41,7 @@ _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _TIMESTAMP = re.compile(_DATE.pattern + r"[ T][0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,6})?")
 _TIMESTAMPTZ = re.compile(_TIMESTAMP.pattern + r"[+-][01][0-9](?::[0-5][0-9])?")
+_ESCAPE = re.compile(r"(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f])|.)")
 _DOUBLE_DIGITS = 15
 _DECIMAL_DIGITS = 38
 
@@ -75,7 +82,8 @@ def is_inexact_sql(name: str, kind: str) -> str:
     return is_long_sql(name, kind)
 
 
-def _checked(value: Any, is_certain: bool) -> Any:
+def checked(value: Any, is_certain: bool) -> Any:
+    """Return the value if DuckDB certainly gives the same, and raise UnsupportedError otherwise."""
     if not is_certain:
         raise UnsupportedError("a value needs DuckDB's cast")
     return value
@@ -93,7 +101,7 @@ def _integer(low: int, high: int, value: Any) -> Any:
     if type(value) is int and low <= value < high:
         return value
     value = _parsed(value, _WHOLE, int)
-    return _checked(value, type(value) is int and low <= value < high)
+    return checked(value, type(value) is int and low <= value < high)
 
 
 def _digits(value: Any) -> float:
@@ -106,69 +114,84 @@ def _digits(value: Any) -> float:
 
 def _decimal(limit: int, unit: Decimal, value: Any) -> Any:
     value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, Decimal)
-    _checked(value, _digits(value) <= _DECIMAL_DIGITS and -limit < value < limit)
+    checked(value, _digits(value) <= _DECIMAL_DIGITS and -limit < value < limit)
     scaled = EXACT.plus(EXACT.quantize(value, unit))  # `plus` takes the sign from a zero.
-    return _checked(scaled, scaled == value)
+    return checked(scaled, scaled == value)
 
 
-def _double(value: Any) -> Any:
+def double_of(value: Any) -> Any:
+    """Cast a value to DOUBLE."""
     value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, float)
     if _digits(value) <= _DOUBLE_DIGITS:
         return float(value) + 0.0
     # Compression may lose the sign of a zero.
-    return _checked(value, type(value) is float and math.isfinite(value) and (value or str(value)) != "-0.0")
+    return checked(value, type(value) is float and math.isfinite(value) and (value or str(value)) != "-0.0")
 
 
-def _text(value: Any) -> Any:
+def text_of(value: Any) -> Any:
+    """Cast a value to VARCHAR."""
     try:
-        return _checked(
+        return checked(
             value, type(value) is str and len(value.encode()) <= LONGEST_BYTES and "\0" not in value
         )
     except UnicodeEncodeError:  # Half of a surrogate pair.
-        return _checked(value, False)
+        return checked(value, False)
+
+
+def json_parameter(value: Any) -> Any:
+    """Return the text of a parameter that has the type JSON, as a server binds objects and arrays."""
+    checked(value, isinstance(value, duck.Value) and str(value.type) == "JSON")
+    return _json(text_of(value.object))
+
+
+def has_lone_surrogate(document: str) -> bool:
+    """Return whether a JSON text escapes half of a surrogate pair, which Python accepts and DuckDB rejects."""
+    return ("\\ud" in document or "\\uD" in document) and any(_ESCAPE.findall(document))
 
 
 def _json(value: Any) -> Any:
+    if type(value) is not str:
+        return json_parameter(value)
     try:
-        json.loads(_text(value), parse_constant=_double, parse_float=_double, parse_int=_double)
+        json.loads(text_of(value), parse_constant=double_of, parse_float=double_of, parse_int=double_of)
     except (ValueError, RecursionError):
-        return _checked(value, False)
-    return _checked(value, "\\ud" not in value.lower())  # Python reads unpaired surrogates.
+        return checked(value, False)
+    return checked(value, not has_lone_surrogate(value))
 
 
 def _boolean(value: Any) -> Any:
     if type(value) is str:
         value = {"t": True, "true": True, "f": False, "false": False}.get(value)
-    return _checked(value, type(value) is bool)
+    return checked(value, type(value) is bool)
 
 
 def _uuid(value: Any) -> Any:
     value = _parsed(value, _UUID, UUID)
-    return _checked(value, type(value) is UUID)
+    return checked(value, type(value) is UUID)
 
 
 def _date(value: Any) -> Any:
     value = _parsed(value, _DATE, date.fromisoformat)
-    return _checked(value, type(value) is date and MINYEAR < value.year < MAXYEAR)
+    return checked(value, type(value) is date and MINYEAR < value.year < MAXYEAR)
 
 
 def _timestamp(value: Any) -> Any:
     value = _parsed(value, _TIMESTAMP, datetime.fromisoformat)
     is_naive = type(value) is datetime and value.tzinfo is None and not value.fold
-    return _checked(value, is_naive and MINYEAR < value.year < MAXYEAR)
+    return checked(value, is_naive and MINYEAR < value.year < MAXYEAR)
 
 
 def _timestamptz(value: Any) -> Any:
     value = _parsed(value, _TIMESTAMPTZ, datetime.fromisoformat)
     is_aware = type(value) is datetime and value.utcoffset() is not None
-    return _checked(value, is_aware and MINYEAR + 1 < value.year < MAXYEAR - 1).astimezone(UTC)
+    return checked(value, is_aware and MINYEAR + 1 < value.year < MAXYEAR - 1).astimezone(UTC)
 
 
 _CASTS: dict[str, Cast] = {
     "BOOLEAN": _boolean,
-    "BLOB": lambda value: _checked(value, type(value) is bytes and len(value) <= LONGEST_BYTES),
-    "DOUBLE": _double,
-    "VARCHAR": _text,
+    "BLOB": lambda value: checked(value, type(value) is bytes and len(value) <= LONGEST_BYTES),
+    "DOUBLE": double_of,
+    "VARCHAR": text_of,
     "JSON": _json,
     "UUID": _uuid,
     "DATE": _date,

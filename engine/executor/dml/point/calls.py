@@ -1,0 +1,324 @@
+"""This module compiles function calls, CASE, lambdas, lists and structs, of which the `jsonb` operators are made.
+
+No argument is cast implicitly: it has the type that its place requires, or the statement is left to DuckDB. A struct is
+a tuple, and its type is the JSON text of its fields' types. The variables of a lambda are appended to the row.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from functools import reduce
+from operator import eq, itemgetter, ne
+from typing import Any
+
+from sqlglot import exp
+
+from ....parser.names import folded
+from ....types import Row
+from .expressions import NULL, Arguments, Compiler, Evaluate, Term, binary, unary
+from .functions import CONVERSIONS, PARAMETER_CHECKS, SIGNATURES, WILDCARDS, Signature
+from .syntax import CALL_PREFIX
+from .values import UnsupportedError, checked, double_of, text_of
+
+_PARAMETER = "parameter"
+"""This is the type of a statement's parameter, also after it has passed through a struct."""
+_MOST_ITERATIONS = 1024
+"""This bounds how often a lambda runs, nested ones included. Python cannot be canceled, and DuckDB is faster then."""
+_ARROWS = (exp.JSONExtract, exp.JSONExtractScalar)
+
+
+class StatementCompiler(Compiler):
+    """This compiles the expressions of a statement, which may use more than those of constraints and defaults."""
+
+    _variables: tuple[tuple[str, str], ...] = ()
+    """These are the names and types of the values after the row. One without a name counts iterations."""
+
+    def value(self, node: exp.Expr, kind: str) -> Evaluate:
+        """Compile a value to store. A computed text is checked, since it may be too long for a write set."""
+        value = super().value(node, kind)
+        return (
+            unary(text_of, Term(value), kind).evaluate
+            if self.is_lazy and kind in ("VARCHAR", "JSON")
+            else value
+        )
+
+    def output(self, node: exp.Expr) -> tuple[Evaluate, str]:
+        """Compile a result column and return it with its type, which must be certain."""
+        self.is_lazy = True
+        term = self._term(node)
+        is_cast = isinstance(node.unnest(), exp.Cast) and term.type in ("INTEGER", "BIGINT", "DOUBLE", "UUID")
+        if term.type is None or not (is_cast or term.type in ("VARCHAR", "JSON", "BOOLEAN")):
+            raise self._unsupported(node)
+        return term.evaluate, term.type
+
+    def _term(self, node: exp.Expr) -> Term:
+        if self._variables and (variable := self._variable(node)) is not None:
+            return variable
+        compile_node = _NODES.get(type(node))
+        if compile_node is None or (isinstance(node, exp.Anonymous) and not _function_name(node)):
+            return super()._term(node)
+        self.is_lazy = True
+        return compile_node(self, node)
+
+    def _typed(self, node: exp.Expr) -> Term:
+        """Compile an argument. Only NULL and `error()` remain without a type."""
+        term, inner = self._term(node), node.unnest()
+        if term.type is not None or term is NULL or term.evaluate is _decline:
+            return term
+        if inner.is_number:
+            return self._cast(term, "INTEGER")
+        if inner.is_string:
+            return self._cast(term, "VARCHAR")
+        return Term(term.evaluate, _PARAMETER, term.slot, is_constant=True)
+
+    def _passed(self, term: Term, parameter: str) -> Term:
+        """Return an argument as a parameter of a `Signature` takes it."""
+        if not _fits(term, parameter):
+            raise UnsupportedError("an argument needs an implicit cast")
+        if term.type == _PARAMETER:
+            term = self._converted(PARAMETER_CHECKS[parameter], term, parameter)
+        _, convert = CONVERSIONS.get(parameter, ((), None))
+        return term if convert is None else self._converted(convert, term, parameter)
+
+    def _alike(self, nodes: Sequence[exp.Expr]) -> tuple[list[Evaluate], str]:
+        """Compile expressions that must have one type, and return that too."""
+        terms = [*map(self._typed, nodes)]
+        kinds = {term.type for term in terms if term.type and term.type != _PARAMETER}
+        if kinds == {"UBIGINT", "INTEGER"} and nodes[-1].is_number and len(nodes) == len(kinds):
+            return [self._cast(term, "UBIGINT").evaluate for term in terms], "UBIGINT"
+        if len(kinds) != 1:
+            raise UnsupportedError("the types of two operands differ, or are unknown")
+        kind = kinds.pop()
+        return [(self._passed(term, kind) if term.type else term).evaluate for term in terms], kind
+
+    def _function(self, node: exp.Expr) -> Term:
+        match _function_name(node), node.expressions:
+            case "if", [condition, *results] if len(results) == 2:
+                return self._choice([self.condition(condition)], results)
+            case "list_transform" | "list_filter" as name, [values, function]:
+                return self._iteration(name, values, function, NULL)
+            case "list_reduce", [values, function, initial]:
+                return self._iteration("list_reduce", values, function, self._typed(initial))
+            case "error", [exp.Literal()]:
+                return Term(_decline)
+            # Only a number with an exponent reaches the next two, and it is left to DuckDB.
+            case "rtrim", _ if self._variables and not node.find(exp.Placeholder):
+                return Term(_decline, "VARCHAR")
+            case "regexp_extract", [exp.Identifier(), exp.Literal(), exp.Array() as names]:
+                return Term(_decline, json.dumps({self._name(one): "VARCHAR" for one in names.expressions}))
+        return self._call(node, _function_name(node), node.expressions)
+
+    def _call(self, node: exp.Expr, name: str, operands: Sequence[exp.Expr]) -> Term:
+        overloads = SIGNATURES.get(name, [])
+        if (
+            name == "json_extract"
+            and operands
+            and (wildcard := WILDCARDS.get(self._literal_text(operands[-1])))
+        ):
+            overloads, operands = [Signature("text", "JSON[]", wildcard)], operands[:-1]
+        terms = [*map(self._typed, operands)]
+        for signature in overloads:
+            parameters = signature.parameters.split()
+            if len(parameters) == len(terms) and all(map(_fits, terms, parameters)):
+                return _applied(signature, [*map(self._passed, terms, parameters)])
+        raise self._unsupported(node)
+
+    def _arrow(self, node: exp.Expr) -> Term:
+        is_text = isinstance(node, exp.JSONExtractScalar)
+        if not (is_text or _is_delimited(node)):
+            raise self._unsupported(node)
+        return self._call(
+            node, "json_extract_string" if is_text else "json_extract", [node.this, node.expression]
+        )
+
+    def _case(self, node: exp.Expr) -> Term:
+        branches = node.args["ifs"]
+        results = [*(one.args["true"] for one in branches), node.args.get("default") or exp.Null()]
+        if node.this is None:
+            return self._choice([self.condition(one.this) for one in branches], results)
+        (subject, *labels), kind = self._alike([node.this, *(one.this for one in branches)])
+        if kind != "VARCHAR":
+            raise self._unsupported(node)
+        return self._choice(labels, results, subject)
+
+    def _choice(
+        self, labels: Sequence[Evaluate], results: Sequence[exp.Expr], subject: Evaluate = lambda *_: True
+    ) -> Term:
+        """Compile the choice of the first result whose label equals the subject, or else of the last."""
+        (*values, default), kind = self._alike(results)
+        branches = [*zip(labels, values, strict=True)]
+
+        def evaluate(arguments: Arguments, row: Row) -> Any:
+            wanted = subject(arguments, row)
+            for label, value in branches:
+                if label(arguments, row) == wanted and wanted is not None:
+                    return value(arguments, row)
+            return default(arguments, row)
+
+        return Term(evaluate, kind)
+
+    def _first_value(self, node: exp.Expr) -> Term:
+        if [*map(_function_name, node.expressions)] != ["error"]:
+            return super()._term(node)
+        (value, _), kind = self._alike([node.this, *node.expressions])
+        return Term(lambda arguments, row: checked(one := value(arguments, row), one is not None), kind)
+
+    def _is_distinct(self, node: exp.Expr) -> Term:
+        left, right = (term.evaluate for term in self._unified(node.this, node.expression))
+        compare = eq if isinstance(node, exp.NullSafeEQ) else ne
+        return Term(lambda arguments, row: compare(left(arguments, row), right(arguments, row)), "BOOLEAN")
+
+    def _try_cast(self, node: Any) -> Term:
+        if not node.to.is_type("double"):
+            raise self._unsupported(node)
+        return unary(_json_number, self._passed(self._typed(node.this), "VARCHAR"), "DOUBLE")
+
+    def _iteration(self, name: str, values: exp.Expr, function: exp.Expr, initial: Term) -> Term:
+        source, outer = self._typed(values), self._variables
+        if source.type is None or not source.type.endswith("[]"):
+            raise self._unsupported(values)
+        body = self._lambda(function, [initial.type or ""] * (name == "list_reduce") + [source.type[:-2]])
+        required, kind = {
+            "list_transform": (body.type, f"{body.type}[]"),
+            "list_filter": ("BOOLEAN", source.type),
+            "list_reduce": (initial.type, initial.type),
+        }[name]
+        if body.type is None or body.type != required:
+            raise self._unsupported(function)
+        run = body.evaluate
+
+        def evaluate(arguments: Arguments, row: Row) -> Any:
+            first, items = initial.evaluate(arguments, row), source.evaluate(arguments, row)
+            if items is None:
+                return None
+            count = len(items) * (row[-1] if outer else 1)
+            checked(items, count <= _MOST_ITERATIONS)
+            if name == "list_transform":
+                return [run(arguments, (*row, item, count)) for item in items]
+            if name == "list_filter":
+                return [item for item in items if run(arguments, (*row, item, count))]
+            return reduce(lambda *pair: run(arguments, (*row, *pair, count)), items, first)
+
+        return Term(evaluate, kind)
+
+    def _lambda(self, node: exp.Expr, kinds: Sequence[str]) -> Term:
+        names, outer = [folded(one.name) for one in node.expressions], self._variables
+        is_ambiguous = any(name in column for name in names for column in self.columns)
+        if not isinstance(node, exp.Lambda) or len(names) != len(kinds) or is_ambiguous:
+            raise self._unsupported(node)
+        self._variables = (*outer, *zip(names, kinds, strict=True), ("", ""))
+        body = self._typed(node.this)
+        self._variables = outer
+        return body
+
+    def _variable(self, node: exp.Expr) -> Term | None:
+        names = [name for name, _ in reversed(self._variables)]
+        if not isinstance(node, exp.Identifier) or folded(node.name) not in names:
+            return None
+        at = -1 - names.index(folded(node.name))
+        return Term(lambda _, row: row[at], self._variables[at][1])
+
+    def _list(self, node: exp.Expr) -> Term:
+        values, kind = self._alike(node.expressions)
+        return Term(lambda arguments, row: [value(arguments, row) for value in values], f"{kind}[]")
+
+    def _struct(self, node: exp.Expr) -> Term:
+        if not all(isinstance(one, exp.PropertyEQ) for one in node.expressions):
+            raise self._unsupported(node)
+        fields = {self._name(one.this): self._typed(one.expression) for one in node.expressions}
+        values = [term.evaluate for term in fields.values()]
+        for term in fields.values():
+            if term.type == _PARAMETER:  # Its uses may all be skipped, but DuckDB would still bind them.
+                self._passed(term, "JSON")
+        return Term(
+            lambda arguments, row: tuple([value(arguments, row) for value in values]),
+            json.dumps({name: term.type for name, term in fields.items()}),
+        )
+
+    def _field(self, node: exp.Expr, struct: Term, name: str) -> Term:
+        fields = json.loads(struct.type) if struct.type and struct.type.endswith("}") else {}
+        if not fields.get(name):
+            raise self._unsupported(node)
+        return unary(itemgetter([*fields].index(name)), struct, fields[name])
+
+    def _subscript(self, node: exp.Expr) -> Term:
+        term, index = self._typed(node.this), ",".join(map(self.written, node.expressions))
+        if term.type == "VARCHAR" and index in _SLICES:
+            return unary(itemgetter(_SLICES[index]), term, "VARCHAR")
+        if term.type and term.type.endswith("[]") and index == "1":
+            return unary(lambda items: items[0] if items else None, term, term.type[:-2])
+        return self._field(node, term, index if index.isdigit() else "")
+
+    def _literal_text(self, node: exp.Expr) -> str:
+        return (
+            self._written.get(f"'{node.name}'", "") if isinstance(node, exp.Literal | exp.Identifier) else ""
+        )
+
+    def _name(self, node: exp.Expr) -> str:
+        """Return the name of a field, which is written as a string."""
+        if not (name := self._literal_text(node)[1:-1]).isidentifier():
+            raise self._unsupported(node)
+        return name
+
+
+def _function_name(node: exp.Expr) -> str:
+    is_call = isinstance(node, exp.Anonymous) and node.name.startswith(CALL_PREFIX)
+    return node.name.removeprefix(CALL_PREFIX).lower() if is_call else ""
+
+
+def _fits(term: Term, parameter: str) -> bool:
+    if term.type == _PARAMETER:
+        return parameter in PARAMETER_CHECKS
+    if parameter == "list":
+        return term.type is not None and term.type.endswith("[]")
+    return term.type in CONVERSIONS[parameter][0] if parameter in CONVERSIONS else term.type == parameter
+
+
+def _applied(signature: Signature, terms: Sequence[Term]) -> Term:
+    _, kind, function, is_strict = signature
+    if is_strict and len(terms) <= 2:
+        return binary(function, terms, kind) if terms[1:] else unary(function, terms[0], kind)
+    operands = [term.evaluate for term in terms]
+
+    def evaluate(arguments: Arguments, row: Row) -> Any:
+        values = [operand(arguments, row) for operand in operands]
+        return checked(None, is_strict) if None in values else function(*values)
+
+    return Term(evaluate, kind)
+
+
+def _is_delimited(arrow: exp.Expr) -> bool:
+    """Return whether DuckDB groups a `->` as sqlglot does. DuckDB reads `a -> b IS NULL` as `a -> (b IS NULL)`."""
+    while isinstance(arrow.parent, _ARROWS) and arrow.arg_key == "this":
+        arrow = arrow.parent
+    if isinstance(arrow, exp.JSONExtractScalar) and isinstance(arrow.parent, exp.EQ):
+        return arrow.arg_key == "this" and not isinstance(arrow.parent.parent, exp.Not)
+    return isinstance(arrow.parent, exp.Paren | exp.Alias | exp.Select | exp.Returning)
+
+
+def _json_number(text: str) -> Any:
+    return None if text.startswith(('"', "[", "{")) or text in ("true", "false", "null") else double_of(text)
+
+
+def _decline(_arguments: Arguments, _row: Row) -> Any:
+    raise UnsupportedError("only DuckDB can evaluate this branch")
+
+
+_SLICES = {"2:": slice(1, None), ":-2": slice(-1)}
+_NODES: dict[type, Callable[[StatementCompiler, Any], Term]] = {
+    exp.Anonymous: StatementCompiler._function,
+    exp.Case: StatementCompiler._case,
+    exp.Coalesce: StatementCompiler._first_value,
+    exp.NullSafeEQ: StatementCompiler._is_distinct,
+    exp.NullSafeNEQ: StatementCompiler._is_distinct,
+    exp.TryCast: StatementCompiler._try_cast,
+    exp.Array: StatementCompiler._list,
+    exp.Struct: StatementCompiler._struct,
+    exp.Bracket: StatementCompiler._subscript,
+    exp.Dot: lambda self, node: self._field(
+        node, self._term(node.this), node.name if isinstance(node.expression, exp.Identifier) else ""
+    ),
+    exp.DPipe: lambda self, node: self._call(node, "||", [node.left, node.right]),
+    **dict.fromkeys(_ARROWS, StatementCompiler._arrow),
+}

@@ -1,0 +1,63 @@
+"""This module parses SQL for the fast path, without the normalizations that sqlglot makes for other dialects."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from sqlglot import exp
+
+from ....parser.lexer import significant
+from ....parser.mentions import references_in
+from ....parser.references import Sort
+from ....planner.parsing import DollarParameters, parse
+from ..drawn_values import RANDOM_UUIDS
+from .functions import SIGNATURES
+from .values import UnsupportedError
+
+CALL_PREFIX = "duckraft_call_"
+"""With this before its name, sqlglot does not know a function, and leaves its arguments as they are."""
+
+_CALLS = frozenset(
+    {*SIGNATURES, *RANDOM_UUIDS, "if", "error", "list_transform", "list_filter", "list_reduce"}
+    | {"regexp_extract", "rtrim", "repeat", "greatest"}
+)
+FUNCTIONS = (
+    _CALLS
+    | {"+", "-", "*", "->>", "now", "get_current_timestamp", "length", "unnest"}
+    | {"count", "count_star", "sum", "min", "max", "list_value", "struct_pack"}
+)
+"""A user's macro could replace any of these."""
+_KEYWORDS = frozenset(
+    {"and", "or", "not", "in", "between", "cast", "try_cast", "coalesce", "conflict"}
+    | {"case", "when", "then", "else", "returning"}
+)
+"""These may stand before a parenthesis."""
+
+
+class Verbatim(DollarParameters):
+    """This dialect keeps subscripts and JSON paths as they are written, since their literals are only markers."""
+
+    INDEX_OFFSET = 0
+
+    def to_json_path(self, path: exp.Expr | None) -> exp.Expr | None:
+        return path
+
+
+def parsed(sql: str) -> exp.Expr:
+    """Parse a statement or an expression. Raises UnsupportedError."""
+    for one in references_in(sql).names:  # sqlglot reads some other functions as these.
+        if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
+            raise UnsupportedError(f"only DuckDB can evaluate {name}()")
+    lexemes = significant(sql)
+    starts = [
+        word.start
+        for at, (word, after) in enumerate(pairwise(lexemes))
+        if after.text == "("
+        and word.text.isidentifier()
+        and word.text.lower() in _CALLS
+        and lexemes[at - 1].text.upper() not in ("INTO", ".", "AS")  # A table may have such a name.
+    ]
+    marked = CALL_PREFIX.join(sql[start:end] for start, end in pairwise([0, *starts, len(sql)]))
+    if CALL_PREFIX in sql.lower() or (root := parse(marked, Verbatim)) is None:
+        raise UnsupportedError("only DuckDB can parse it")
+    return root
