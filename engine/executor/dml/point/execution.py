@@ -39,13 +39,13 @@ from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
 from ..drawn_values import keys_drawn
 from ..pinned_keys import MOST_KEYS
-from ..returning import wants_exact
+from ..returning import needs_exact, wants_exact
 from ..round_robin import MOST_ROWS, Turns
-from ..shapes import LONGEST_TEXT, WriteShapes
+from ..shapes import WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
-from .plans import PointPlans
+from .plans import LONGEST_SHAPE, PointPlans
 from .value_lists import as_single_rows
 from .values import UnsupportedError
 
@@ -54,7 +54,7 @@ _CACHE_BYTES_MAX = 1 << 30
 """All row caches together take an eighth of `memory_limit`, and at most so much."""
 _MISSES_PER_SHARD = 2
 """A list of rows that needs more lookups in DuckDB is faster there."""
-_KEY_SET = re.compile(r"(?i)\b(?:between|in)\b")
+_KEY_SET_OR_JSON = re.compile(r"(?i)\b(?:between|in|json_type)\b")
 _MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
 
 _Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
@@ -153,20 +153,19 @@ def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
 
 def accept_query(context: Context, sql: str) -> None:
     """As `accept`, for a query that was planned. Most are no candidates, and would only displace those."""
-    if len(sql) <= LONGEST_TEXT and _KEY_SET.search(sql) and not _MORE_THAN_ROWS.search(sql):
+    if len(sql) <= LONGEST_SHAPE and _KEY_SET_OR_JSON.search(sql) and not _MORE_THAN_ROWS.search(sql):
         accept(context, sql)
 
 
 def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
-    """Run a known INSERT with its serial keys written out, which may make it a point statement; None for any other."""
+    """Run a known INSERT with its generated keys written out, which may make it a point statement; else None."""
     found, transactions = fingerprint(statement.written), context.connections.transactions
     if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
         return None
     transactions.check_usable()
     if transactions.current.read_only if transactions.current else transactions.default_read_only:
         return None
-    with keys_drawn(context, statement) as keyed:
-        context.gateway.sequences.settle()
+    with keys_drawn(context, statement, reserves=True) as keyed:
         return None if keyed is statement else run(Statement(keyed.text))
 
 
@@ -213,7 +212,10 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
 
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
     if plan.verb != "SELECT":
-        return wants_exact(context.wants_returned, sql, plan.table.table) is not None
+        returned = context.wants_returned
+        return (
+            needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
+        )
     wants = context.wants_arrow
     return isinstance(wants, Always | Texts) and bool(wants(plan.columns))
 
@@ -269,12 +271,15 @@ class _Execution:
             if plan.key_set is None:
                 row = self._read_one(transaction, numbers[0], key)
                 is_match = not plan.filters or self._matches(arguments, row)
-                rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
+                row = plan.extended(arguments, row) if is_match and row else None
+                rows = [tuple([row[at] for at in plan.output])] if row else []
             else:
                 found = self._read_many(transaction, list(zip(numbers, keys, strict=True)))
                 if plan.filters:
                     found = [row for row in found or [None] if self._matches(arguments, row)]
-                rows = plan.row_set.result([row for row in found if row], plan.output)
+                rows = plan.row_set.result(
+                    [plan.extended(arguments, row) for row in found if row], plan.output
+                )
                 numbers = sorted(set(numbers))
         except ProgrammingError:
             raise UnsupportedError from None
@@ -442,7 +447,7 @@ class _Execution:
             old = self._lookup(transaction, number, key) if key else None
             if (change := self._change(bindings[0], old, row)) is not None:
                 writes.append((number, key, old, *change))
-                rows.append(change[0] or old or row)
+                rows.append(plan.extended(bindings[0], change[0] or old or row))
         return writes, rows
 
     def _change(
