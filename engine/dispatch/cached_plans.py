@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from ..parser.search_path import SearchPath
 
 _CAPACITY = 128
-_LONGEST_TEXT = 4096
+_LONGEST_TEXT = 16_384
 _REPEATED = frozenset({"40001", "25P02", "57P03"})
 """A failover or a restart of DuckDB ends an autocommit write with these, and the pipeline then finds where it can
 run."""

@@ -112,7 +112,7 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
     transaction = context.connections.transactions.current
     if transaction is None or not transaction.implicit:  # Else it is a part of another statement.
         result = point.run_point(context, sql, parameters)
-        if result is None and context.gateway.catalog.sequences:
+        if result is None and statement.verb == "INSERT":
             result = point.run_serial(context, statement, lambda keyed: execute(context, keyed, parameters))
         if result is not None:
             return result
