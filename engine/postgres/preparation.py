@@ -341,7 +341,14 @@ class Preparer(Generic[_P]):
         if values and prepared.written is not None and not prepared.written.fits(values):
             return self._again(prepared, prepared.types, values, guards_all=True)
         is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
-        if is_of_session or (values and prepared.own is None and goes_by_values(prepared.sql)):
+        # Only texts are written into a translation, so other values of the declared types would give the same.
+        may_differ = (
+            values
+            and prepared.own is None
+            and goes_by_values(prepared.sql)
+            and (prepared.declared != prepared.types or any(isinstance(one, str) for one in values))
+        )
+        if is_of_session or may_differ:
             return self._again(prepared, prepared.types, values or ())
         return prepared
 
