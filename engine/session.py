@@ -326,7 +326,11 @@ class Session(DeprecatedLookups):
     ) -> list[Any] | None:
         """Enter the session's limits and return a plan's arguments, if the plan can run now."""
         limits = self.context.limits
-        if self._results.may_occupy or self._reconnection.is_due() or not limits.enter(running, waits=False):
+        if (
+            not self._results.are_idle()
+            or self._reconnection.is_due()
+            or not limits.enter(running, waits=False)
+        ):
             return None
         if self._closed or (arguments := self.cached_plans.arguments(plan, parameters)) is None:
             limits.leave()

@@ -44,6 +44,15 @@ class OpenResults:
         """Drop the record of the latest result, whose connection is free or closed."""
         self._latest, self._source, self.may_occupy = None, None, False
 
+    def are_idle(self) -> bool:
+        """Return whether `set_aside` would have nothing to do."""
+        if self.may_occupy:
+            result = self.latest
+            if isinstance(self._source, duck.Connection) if result is None else result.streaming:
+                return False
+            self.forget_latest()
+        return True
+
     def set_aside(self) -> None:
         """Free the session's connections of the latest result.
 

@@ -70,27 +70,24 @@ class PlanCache:
 
     def shard(self, text: str, parameters: Parameters, catalog_version: int) -> int | None:
         """The shard of the database that has everything this statement needs; None if that is not known here."""
-        route = self.route(text, parameters, catalog_version)
-        return None if route is None else route[0]
+        found = self.routed_shape(text, catalog_version)
+        return None if found is None else found[0].shard(parameters, found[1])
+
+    def routed_shape(self, text: str, catalog_version: int) -> tuple[RoutedShape, Sequence[str]] | None:
+        """Return how statements of this shape are routed, and the literals of this one."""
+        if not self._shapes or len(text) > LONGEST_TEXT or (found := fingerprint(text)) is None:
+            return None
+        shape = self._shapes.get(found[0])
+        return None if shape is None or shape.catalog_version != catalog_version else (shape, found[1])
 
     def route(
         self, text: str, parameters: Parameters, catalog_version: int
     ) -> tuple[int, list[RowFilter]] | None:
         """Return `shard`, with the rows that the statement may read there."""
-        if not self._shapes or len(text) > LONGEST_TEXT:
+        shape, literals = self.routed_shape(text, catalog_version) or (None, ())
+        if shape is None or (shard := shape.shard(parameters, literals)) is None:
             return None
-        found = fingerprint(text)
-        if found is None:
-            return None
-        shape = self._shapes.get(found[0])
-        if shape is None or shape.catalog_version != catalog_version:
-            return None
-        shard = shape.shard(parameters, found[1])
-        return (
-            None
-            if shard is None
-            else (shard, [one.filter.bind(parameters, found[1]) for one in shape.routers])
-        )
+        return shard, [one.filter.bind(parameters, literals) for one in shape.routers]
 
     def by_unique_key(
         self, text: str, parameters: Parameters, catalog_version: int

@@ -5,7 +5,7 @@ Leaves to others: the log itself (`journal.py`), when it is compacted (`replica.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from ..storage.directory import check_checkpoint_space
@@ -42,13 +42,12 @@ class ClusterLog:
             self.shards[number].note(index, len(encoded))
         return index
 
-    def would_block(self, size_bytes: int) -> bool:
-        """As `Wal.would_block`."""
-        return self.journal.would_block(size_bytes)
-
-    def when_durable(self, sequence: int, wake: Wake) -> None:
-        """As `Wal.when_durable`."""
-        self.journal.when_decided(sequence, wake)
+    def log_and_wake(self, append: Callable[[], int], size_bytes: int, wake: Wake) -> None:
+        """As `Wal.log_and_wake`. An append only adds to memory: Raft's own thread writes the log."""
+        if not self.journal.would_block(size_bytes) and (sequence := append()):
+            self.journal.when_decided(sequence, wake)
+        else:
+            wake()
 
     def is_durable(self, sequence: int) -> bool:
         """As `Wal.is_durable`."""

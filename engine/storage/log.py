@@ -44,8 +44,6 @@ __all__ = ["Entry", "EntryKind", "SegmentedLog"]
 
 SEGMENT_BYTES = 64 << 20
 _PREALLOCATED_BYTES = 1 << 20
-_SLACK_BYTES = 1024
-"""Callers of `would_block` do not know the exact size of an entry."""
 _WRITTEN_EARLY_BYTES = 1 << 20
 
 Sync = Callable[[int], None]
@@ -153,16 +151,8 @@ class SegmentedLog:
         with self._lock:
             return sum(segment.end for segment in self._segments)
 
-    def would_block(self, body_bytes: int) -> bool:
-        """Return whether `append` is likely to wait for the disk. This takes no lock."""
-        return (
-            body_bytes >= _WRITTEN_EARLY_BYTES
-            or self._lock.locked()
-            or self._is_full(body_bytes + _SLACK_BYTES)
-        )
-
     def is_durable(self, sequence: int) -> bool:
-        """Return whether an entry is durable. This takes no lock."""
+        """Return whether an entry is durable, without waiting for the lock."""
         return sequence <= self._durable
 
     def append(self, kind: EntryKind, transaction: str, body: bytes | Sequence[Buffer], term: int = 0) -> int:

@@ -1,8 +1,8 @@
 """The commit of a transaction, on one shard or several, embedded or in a cluster.
 
-Each session appends its own WAL record, waits for the earlier commits of its shards, waits until the record is durable,
+A commit appends its WAL record, waits for the earlier commits of its shards, waits until the record is durable,
 and applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task
-(`engine/tasks.py`), so one that has only write sets needs no thread.
+(`engine/tasks.py`), so one that has only write sets can run on an event loop (`wal_writer.py`).
 Promises: a transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order.
 A paused shard delays only the commits that write to it. A commit that is durable succeeds: if DuckDB fails to apply it,
 the supervisor has it replayed before anything is read.
@@ -13,13 +13,14 @@ from __future__ import annotations
 
 import itertools
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
 from .. import crashpoints
 from ..errors import Error, OperationalError
+from ..lazy import dataclass
 from ..storage.memory_budget import MemoryBudget
 from ..tasks import BLOCKING, Signal, Task
 from .gate import CommitGate
@@ -77,6 +78,21 @@ class ShardMutex:
             self._admission.notify_all()
 
 
+@dataclass(slots=True)
+class _Commit:
+    """operations: by shard. earlier: the ends of the previous commits of its shards. error: why it was not logged."""
+
+    wal: Wal | None
+    transaction: Transaction
+    writers: Sequence[ShardWriter]
+    operations: Mapping[int, bytes]
+    ended: Signal
+    may_be_logged: bool = False
+    sequence: int = 0
+    earlier: Sequence[Signal] = ()
+    error: Exception | None = None
+
+
 class CommitPipeline:
     """That of one database. Safe for threads."""
 
@@ -87,8 +103,7 @@ class CommitPipeline:
         self._supervisor = supervisor
         self._memory = memory
         self._applying = applying
-        self._admitting = threading.Lock()
-        self._admission = threading.Condition(self._admitting)
+        self._admission = threading.Condition(threading.Lock())
         self._sequences = itertools.count(1)
 
     def new_mutex(self) -> ShardMutex:
@@ -104,53 +119,69 @@ class CommitPipeline:
                 writer.store.memtable.flush()  # Before logging, a failure only aborts the transaction.
                 writer.verify()
         operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
-        if self._admitting.locked() or (
-            wal is not None and wal.would_block(sum(map(len, operations.values())))
-        ):
-            yield BLOCKING
-        mutexes = [writer.store.mutex for writer in writers]
-        may_be_logged, waits, ended = False, False, Signal()
+        commit = _Commit(wal, transaction, writers, operations, Signal())
         try:
-            while True:
-                with self._admitting:
-                    if may_be_logged := self._admit(transaction, writers, waits):
-                        if wal is None:
-                            sequence = next(self._sequences)
-                        else:
-                            sequence = wal.append_commit(transaction.log_id, operations, transaction.modes)
-                        earlier = [mutex.last_commit for mutex in mutexes]
-                        for mutex in mutexes:
-                            mutex.last_commit = ended
-                        break
-                yield BLOCKING
-                waits = True
-            crashpoints.reach("decision-appended")
             if wal is not None:
-                yield partial(wal.when_durable, sequence)
-            interrupt = yield from _wait_for(earlier)
-            if self._gate.delays_commits or (wal is not None and not wal.is_durable(sequence)):
+                yield partial(
+                    wal.log_and_wake, partial(self._log, commit), sum(map(len, operations.values()))
+                )
+            else:
+                self._log(commit)
+            if not commit.sequence:
                 yield BLOCKING
-            self._finish(wal, transaction, writers, sequence)
+                self._log(commit, waits=True)
+            if commit.error is not None:
+                raise commit.error
+            crashpoints.reach("decision-appended")
+            interrupt = yield from _wait_for(commit.earlier)
+            if self._gate.delays_commits or (wal is not None and not wal.is_durable(commit.sequence)):
+                yield BLOCKING
+            self._finish(wal, transaction, writers, commit.sequence)
         except BaseException as error:
-            if may_be_logged and not isinstance(error, Error):  # No later record may overtake this one.
+            if commit.may_be_logged and not isinstance(
+                error, Error
+            ):  # No later record may overtake this one.
                 self._abandon(wal, writers, OperationalError("a commit was interrupted"))
             raise
         finally:
-            ended.set()
+            commit.ended.set()
         crashpoints.reach("acknowledged")
         if interrupt is not None:
             raise interrupt
 
-    def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter], waits: bool) -> bool:
-        """Return whether a commit may be logged now. Raises errors.Error if it never may."""
-        while any(writer.store.mutex.excludes(writer) for writer in writers):
-            if not waits:
-                return False
-            self._admission.wait()
+    def _log(self, commit: _Commit, *, waits: bool = False) -> int:
+        """Append a commit's record and return its sequence, or 0 if it has failed or would have to wait for a shard.
+
+        The WAL writer may call this at the same time as the commit's own thread, or later. Only one of them appends.
+        """
+        transaction, writers, wal = commit.transaction, commit.writers, commit.wal
+        with self._admission:
+            while not (commit.may_be_logged or commit.error or commit.ended.is_set):
+                if any(writer.store.mutex.excludes(writer) for writer in writers):
+                    if not waits:
+                        break
+                    self._admission.wait()
+                    continue
+                try:
+                    self._admit(transaction, writers)
+                    commit.may_be_logged = True
+                    if wal is None:
+                        sequence = next(self._sequences)
+                    else:
+                        sequence = wal.append_commit(transaction.log_id, commit.operations, transaction.modes)
+                except Exception as error:
+                    commit.error = error
+                    break
+                commit.earlier = [writer.store.mutex.last_commit for writer in writers]
+                for writer in writers:
+                    writer.store.mutex.last_commit = commit.ended
+                commit.sequence = sequence  # Last, since its task reads this without the lock.
+        return commit.sequence
+
+    def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
         self._supervisor.check(transaction.generation)
         for writer in writers:
             writer.store.check()
-        return True
 
     def _finish(
         self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter], sequence: int

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Protocol
 
 from ..storage.log import Entry, EntryKind
@@ -52,11 +52,11 @@ class Wal(Protocol):
         operations: by shard. modes: the replication modes of the tables written.
         """
 
-    def would_block(self, size_bytes: int) -> bool:
-        """Return whether appending so much is likely to wait for a disk or another node."""
+    def log_and_wake(self, append: Callable[[], int], size_bytes: int, wake: Wake, /) -> None:
+        """Have a commit appended and made durable without blocking the caller, and then call back.
 
-    def when_durable(self, sequence: int, wake: Wake) -> None:
-        """Have a callback called when a commit is durable, or has failed to become so."""
+        append: returns the sequence, or 0. The callback also comes if that was not called, or anything has failed.
+        """
 
     def is_durable(self, sequence: int) -> bool:
         """Return whether `wait` would succeed at once."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import os
 import threading
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -99,13 +99,9 @@ class LocalWal:
         with self._lock:
             self._dirty_again.pop(number, None)
 
-    def would_block(self, size_bytes: int) -> bool:
-        """As `Wal.would_block`."""
-        return self.log.would_block(size_bytes)
-
-    def when_durable(self, sequence: int, wake: Wake) -> None:
-        """As `Wal.when_durable`."""
-        self._writer.request(sequence, wake)
+    def log_and_wake(self, append: Callable[[], int], _size_bytes: int, wake: Wake) -> None:
+        """As `Wal.log_and_wake`."""
+        self._writer.request(append, wake)
 
     def is_durable(self, sequence: int) -> bool:
         """As `Wal.is_durable`."""

@@ -36,6 +36,7 @@ _PAGE_BYTES = 500
 _SETTLED_MISSES = 8
 """After so many misses with no other kind of write to a table, its cached rows are likely to stay for a while."""
 _MAPPED_MISSES = 64
+_SMALL_ROWS = 100_000
 _CHEAP_PAGE = 6.0
 """A page that costs no more than so many single rows is read for its first miss, as long as there is room."""
 _SMOOTHING = 0.25
@@ -93,6 +94,7 @@ class _Table:
 
     pages: those that are cached. misses: since they were last dropped. page_bytes: of the last page that was read.
     was_free: whether the last miss found no row. Inserts of scattered keys gain nothing from pages.
+    greatest: no key is greater, if that is known. Ascending text keys, as of two-phase commits, then need no read.
     """
 
     layout: RowLayout
@@ -101,6 +103,7 @@ class _Table:
     misses: int = 0
     page_bytes: int = 0
     was_free: bool = False
+    greatest: Key | None = None
 
 
 class RowCache:
@@ -139,8 +142,10 @@ class RowCache:
         name = layout.name, page_of(key)
         with self._lock:
             page = self._pages.get(name)
-            if page is None or self._tables[layout.name].layout is not layout:
+            if (table := self._tables.get(layout.name)) is None or table.layout is not layout:
                 return UNKNOWN
+            if page is None:
+                return None if table.greatest is not None and key > table.greatest else UNKNOWN
             self._pages.move_to_end(name)
             row = page.rows.get(key, UNKNOWN)
             if row is UNKNOWN and page.block is not None:
@@ -166,13 +171,28 @@ class RowCache:
         if len(numbers) <= 1:
             spent_s, before_s = self._clock() - began_s, table.cost_s[is_whole]
             table.cost_s[is_whole] = before_s + (spent_s - before_s) * (_SMOOTHING if before_s else 1)
+        greatest = self._read_greatest(table) if row is None and table.greatest is None else None
         with self._lock:
             if generation == self._generation and not self._changing:
+                table.greatest = table.greatest or greatest
                 for page, block in blocks.items():
                     self._store_block((layout.name, page), block)
                 if not is_whole:
                     self._store(self._page(name), key, row)
         return row
+
+    def _read_greatest(self, table: _Table) -> Key | None:
+        """Return the greatest text key of a small table. This is tried ever more rarely as misses add up."""
+        (name, kind), *others = table.layout.key
+        if others or kind != "VARCHAR" or table.misses < _SETTLED_MISSES or table.misses.bit_count() > 1:
+            return None
+        keys = (
+            f"SELECT system.main.encode({name}) AS k FROM {table.layout.on(self._number)} LIMIT {_SMALL_ROWS}"
+        )
+        ((greatest, count),) = self._query(
+            f"SELECT system.main.max(k), system.main.count(k) FROM ({keys})", None
+        )
+        return ((greatest or b"").decode(),) if count < _SMALL_ROWS else None
 
     def note_miss(self, layout: RowLayout) -> bool:
         """Whether a table's rows are likely to stay cached for a while. If not, this counts in place of `load`."""
@@ -217,7 +237,8 @@ class RowCache:
                 self._changing -= 1
 
     def _follow(self, layout: RowLayout, rows: Mapping[Key, Row | None]) -> None:
-        self._table(layout)
+        if (table := self._table(layout)).greatest is not None:
+            table.greatest = max([table.greatest, *rows])
         for key, row in rows.items():
             if (page := self._pages.get((layout.name, page_of(key)))) is not None:
                 self._store(page, key, row)
@@ -232,7 +253,7 @@ class RowCache:
         return self._tables.get(layout.name) or self._tables.setdefault(layout.name, _Table(layout))
 
     def _drop(self, table: _Table) -> None:
-        table.misses = 0
+        table.misses, table.greatest = 0, None
         while table.pages:
             self.size_bytes -= self._pages.pop((table.layout.name, table.pages.pop())).size_bytes
 

@@ -1,12 +1,12 @@
-"""The WAL writer is the thread that makes commits durable for an event loop, many with one fsync.
+"""The WAL writer is the thread that appends the commits of an event loop, and makes each batch durable with one fsync.
 
-Sessions append their records themselves, to the page cache, so that a full disk fails only the commit that meets it.
 The thread exists only while there is work for it.
 """
 
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
@@ -26,12 +26,12 @@ class WalWriter:
 
     def __init__(self, log: SegmentedLog) -> None:
         self._log = log
-        self._requests: SimpleQueue[tuple[int, Wake]] = SimpleQueue()
+        self._requests: SimpleQueue[tuple[Callable[[], int], Wake]] = SimpleQueue()
         self._lock = threading.Lock()
         self._is_running = False
 
-    def request(self, sequence: int, wake: Wake) -> None:
-        """Have a record made durable. The callback is also called if that fails; `SegmentedLog.sync` then says why."""
+    def request(self, append: Callable[[], int], wake: Wake) -> None:
+        """As `Wal.log_and_wake`."""
         with self._lock:
             if not self._is_running:
                 try:
@@ -40,18 +40,20 @@ class WalWriter:
                     wake()
                     return
                 self._is_running = True
-            self._requests.put((sequence, wake))
+            self._requests.put((append, wake))
 
     def _run(self) -> None:
         while True:
             try:
-                sequence, wake = self._requests.get(timeout=_IDLE_S)
+                batch = [self._requests.get(timeout=_IDLE_S)]
             except Empty:
                 with self._lock:
                     if self._requests.empty():
                         self._is_running = False
                         return
                 continue
-            with suppress(Error):
-                self._log.sync(sequence)  # This covers all records so far, so the next ones need no fsync.
-            wake()
+            batch += [self._requests.get() for _ in range(self._requests.qsize())]
+            with suppress(Error):  # Each commit meets the error again.
+                self._log.sync(max(append() for append, _ in batch))
+            for _, wake in batch:
+                wake()

@@ -18,12 +18,14 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
+import duckdb
 import psycopg
 
 from tests.cluster.processes import Cluster, node
 from tests.proxy import postgresql
 
 from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .measure import take_turns
 from .pgbench import MISSING, pgbench, rate_of
 from .serving import served
 
@@ -115,6 +117,20 @@ def _measure(workload, reference, address, seconds):
     ]
 
 
+def _count_rows(address, scale, runs):
+    """Return the latency of a repeated count(*) beside that of one DuckDB with as many rows."""
+    query = "SELECT count(*) FROM pgbench_accounts"
+    with duckdb.connect(config={"threads": 2}) as plain, psycopg.connect(address, autocommit=True) as client:
+        plain.execute(f"CREATE TABLE pgbench_accounts AS FROM range({scale * 100_000})")
+        sides = {
+            "ours": lambda: client.execute(query).fetchall(),
+            "plain": lambda: plain.execute(query).fetchall(),
+        }
+        times = take_turns(sides, 100 * runs)
+    ours_s, plain_s = (statistics.median(times[side]) for side in sides)
+    return f"{ours_s / plain_s:.1f} times DuckDB ({1000 * ours_s:.1f}/{1000 * plain_s:.2f} ms)"
+
+
 @contextmanager
 def _deployed(kind, memory_limit):
     """The address of a new deployment."""
@@ -181,6 +197,7 @@ def oltp(workloads, deployments, scale, seconds, runs, memory_limit):
         for kind in deployments:
             with _deployed(kind, memory_limit) as address:
                 _load(address, scale, workloads, kind)
+                click.echo(f"{kind}, count(*): {_count_rows(address, scale, runs)}")
                 for name in workloads:
                     for one in (reference, address):
                         WORKLOADS[name](one, seconds)

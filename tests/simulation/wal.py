@@ -36,6 +36,7 @@ from duckraft.engine.transactions import commit
 from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
 from duckraft.engine.transactions.transaction import Transaction
 from duckraft.engine.transactions.transactions import Transactions
+from duckraft.engine.transactions.wal_writer import WalWriter
 from duckraft.engine.transactions.write_set import RowLayout, WriteSet
 from duckraft.engine.transactions.writer import ShardWriter
 from tests.engine.crashing_disk import CrashingDisk, KilledError
@@ -50,7 +51,7 @@ DATABASE = "0123456789abcdef0123456789abcdef"
 
 Row = tuple[int, int]
 """A shard, and the number of a transaction that has put a row there."""
-_KEY = (("number", "INTEGER"),)
+_KEY = (('"number"', "INTEGER"),)
 _LAYOUT = RowLayout(("main", "t"), '"main"."t"', _KEY, _KEY, "false")
 
 
@@ -297,7 +298,7 @@ class Simulation:
 
     def _commit_on_loop(self) -> None:
         """Interleave the steps of commits with the WAL writer's fsyncs. Any of them may be woken too early."""
-        rng, node, tasks = self._rng, self._node, []
+        rng, node, tasks, appends = self._rng, self._node, [], []
         with ExitStack() as unfinished:
             for number in itertools.islice(self._numbers, rng.randint(1, 4)):
                 rows = [(home, number) for home in rng.sample(SHARDS, rng.randint(1, len(SHARDS)))]
@@ -307,13 +308,11 @@ class Simulation:
                         closing(node.transactions.commit_task(node.begin_in_memory(rows)))
                     )
                 )
-                if (
-                    self._step_on_loop(tasks[-1]) is BLOCKING
-                ):  # It needs a new segment, and is not logged yet.
-                    suspended = tasks[:-1]
-                    break
-            else:
-                suspended = tasks[:]
+                with patch.object(WalWriter, "request", lambda _, append, __: appends.append(append)):
+                    self._step_on_loop(tasks[-1])(None)
+            suspended = tasks[:]
+            for append in appends[: rng.randint(len(tasks) // 2, len(tasks))]:
+                append()
             while suspended:
                 if rng.random() < 0.5:
                     node.wal.log.sync(node.wal.log.last_sequence)
@@ -323,6 +322,8 @@ class Simulation:
                 self._count("commit on the loop" if task.gi_frame is None else "commit moved to a thread")
                 complete(task)
                 self._committed += self._in_progress.pop(0)
+            for append in appends:  # The writer is late for those that have moved to a thread.
+                append()
 
     def _step_on_loop(self, task):
         """Return what a task waits for next, or BLOCKING if it has ended."""

@@ -17,6 +17,7 @@ from ...errors import Error
 from ...executor import derived_tables
 from ...executor.admission import is_scan
 from ...executor.context import Context
+from ...executor.dml.pinned_keys import PinnedRows
 from ...executor.dml.shapes import WriteShape, WriteShapes
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...executor.used_tables import reach_of
@@ -31,7 +32,7 @@ from ...transactions.transaction import State
 from ...types import Column
 from .coordinator import guarded, locks_tables_here
 from .names.named_tables import named
-from .queries.planning import known_group
+from .queries.planning import known_keys
 from .remote import RemoteParticipant
 
 Routed = Callable[[list[Any]], Task[Result | None]]
@@ -48,7 +49,8 @@ def routed_plan(
     if len(tables) != 1 or tables[0].change is not None or written_out(gateway, sql) != sql:
         return None
     if statement.kind is StatementKind.QUERY:
-        return partial(_read, context, catalog, tables, statement, tuple(columns))
+        keys = known_keys(context, gateway.placed.tables[tables[0].table.key], sql)
+        return keys and partial(_read, context, catalog, tables, statement, *keys, tuple(columns))
     shape, literals = gateway.shared(WriteShapes).shape_of(sql) or (None, ())
     if shape is None or shape.returning or shape.updates_several or shape.keys is not None:
         return None
@@ -80,16 +82,17 @@ def _read(
     catalog: Catalog,
     tables: Sequence[GroupedTable],
     statement: Statement,
+    keys: PinnedRows,
+    literals: Sequence[str],
     columns: tuple[Column, ...],
     parameters: list[Any],
 ) -> Task[Result | None]:
     sessions = sessions_of(context)
     if context.reads.consistency is not Consistency.STRONG or not _is_plain(context, sessions):
         return None
-    if (
-        group := known_group(context, tables, statement.text, parameters)
-    ) is None or context.gateway.catalog is not catalog:
+    if len(shards := keys.shards(parameters, literals) or set()) != 1:
         return None
+    group = keys.table.groups[keys.table.placements.index(shards.pop())]
     context.execution.tier, context.execution.was_known = Tier.ROUTE, True
     sessions.planned.add(tables)
     try:

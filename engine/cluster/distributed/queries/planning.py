@@ -16,6 +16,7 @@ from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....commands.ddl.user_types import written_out
 from ....commands.explain import check_binds
 from ....executor.context import Context
+from ....executor.dml.pinned_keys import PinnedRows
 from ....executor.queries.planner_environment import SessionEnvironment, binds_the_same
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
@@ -225,6 +226,17 @@ def known_group(
         return None
     place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
     return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
+
+
+def known_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:
+    """Return the shard keys to which a routed query of one table is limited, and the literals that they may need."""
+    shape, literals = context.plans.routed_shape(_MARK + sql, context.gateway.catalog.version) or (None, ())
+    if shape is None or shape.unique is not None or len(shape.routers) != 1:
+        return None
+    pinned = PinnedRows.of_conditions(
+        table, [comparison for comparison, _, _ in shape.routers[0].comparisons]
+    )
+    return None if pinned is None else (pinned, literals)
 
 
 def _over(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
