@@ -80,7 +80,7 @@ class ShardMutex:
 
 @dataclass(slots=True)
 class _Commit:
-    """operations: by shard. earlier: the ends of the previous commits of its shards. error: why it was not logged."""
+    """operations: by shard. earlier: the ends of the previous commits of its shards. error: what it has to raise."""
 
     wal: Wal | None
     transaction: Transaction
@@ -104,6 +104,8 @@ class CommitPipeline:
         self._memory = memory
         self._applying = applying
         self._admission = threading.Condition(threading.Lock())
+        self._latest = Signal(is_set=True)
+        """It is set when the most recently logged commit has ended."""
         self._sequences = itertools.count(1)
 
     def new_mutex(self) -> ShardMutex:
@@ -121,22 +123,7 @@ class CommitPipeline:
         operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
         commit = _Commit(wal, transaction, writers, operations, Signal())
         try:
-            if wal is not None:
-                yield partial(
-                    wal.log_and_wake, partial(self._log, commit), sum(map(len, operations.values()))
-                )
-            else:
-                self._log(commit)
-            if not commit.sequence:
-                yield BLOCKING
-                self._log(commit, waits=True)
-            if commit.error is not None:
-                raise commit.error
-            crashpoints.reach("decision-appended")
-            interrupt = yield from _wait_for(commit.earlier)
-            if self._gate.delays_commits or (wal is not None and not wal.is_durable(commit.sequence)):
-                yield BLOCKING
-            self._finish(wal, transaction, writers, commit.sequence)
+            interrupt = yield from self._run(commit)
         except BaseException as error:
             if commit.may_be_logged and not isinstance(
                 error, Error
@@ -148,6 +135,50 @@ class CommitPipeline:
         crashpoints.reach("acknowledged")
         if interrupt is not None:
             raise interrupt
+
+    def _run(self, commit: _Commit) -> Task[KeyboardInterrupt | None]:
+        wal, interrupt = commit.wal, None
+        if wal is None:
+            self._log(commit)
+        else:
+            log_and_wake = partial(
+                wal.log_and_wake, partial(self._log, commit), sum(map(len, commit.operations.values()))
+            )
+            yield log_and_wake
+        if not commit.sequence:
+            yield BLOCKING
+            is_contended = not self._latest.is_set and all(writer.rows for writer in commit.writers)
+            if is_contended and wal is not None and not wal.is_replicated:
+                # This thread then sleeps once, instead of for the log, the earlier commits and the fsync in turn.
+                log_and_wake(partial(self._finish_for_thread, commit, woken := Signal()))
+                interrupt = yield from _wait_for([woken])
+            if not commit.sequence:
+                self._log(commit, waits=True)
+        if commit.error is not None:
+            raise commit.error
+        crashpoints.reach("decision-appended")
+        if not commit.ended.is_set:
+            interrupt = (yield from _wait_for(commit.earlier)) or interrupt
+            if not self._can_finish(commit):
+                yield BLOCKING
+            self._finish(commit)
+        return interrupt
+
+    def _can_finish(self, commit: _Commit) -> bool:
+        return not self._gate.delays_commits and (
+            commit.wal is None or commit.wal.is_durable(commit.sequence)
+        )
+
+    def _finish_for_thread(self, commit: _Commit, woken: Signal) -> None:
+        """In the WAL writer: finish a commit if that needs no wait, and wake its thread."""
+        try:
+            if commit.sequence and all(one.is_set for one in commit.earlier) and self._can_finish(commit):
+                self._finish(commit)
+                commit.ended.set()
+        except Exception as error:
+            commit.error = error
+        finally:
+            woken.set()
 
     def _log(self, commit: _Commit, *, waits: bool = False) -> int:
         """Append a commit's record and return its sequence, or 0 if it has failed or would have to wait for a shard.
@@ -164,7 +195,7 @@ class CommitPipeline:
                     continue
                 try:
                     self._admit(transaction, writers)
-                    commit.may_be_logged = True
+                    commit.may_be_logged, self._latest = True, commit.ended
                     if wal is None:
                         sequence = next(self._sequences)
                     else:
@@ -183,10 +214,9 @@ class CommitPipeline:
         for writer in writers:
             writer.store.check()
 
-    def _finish(
-        self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter], sequence: int
-    ) -> None:
+    def _finish(self, commit: _Commit) -> None:
         """Complete a logged commit that is next on all its shards."""
+        wal, transaction, writers, sequence = commit.wal, commit.transaction, commit.writers, commit.sequence
         if wal is not None:
             wal.wait(sequence)
         crashpoints.reach("decision-synced")

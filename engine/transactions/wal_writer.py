@@ -1,6 +1,6 @@
-"""The WAL writer is the thread that appends the commits of an event loop, and makes each batch durable with one fsync.
+"""The WAL writer is the thread that appends small commits in batches, and makes each batch durable with one fsync.
 
-The thread exists only while there is work for it.
+It serves the event loop, and threads that commit concurrently. It exists only while there is work for it.
 """
 
 from __future__ import annotations

@@ -396,7 +396,7 @@ class RemoteSession:
             found = self._wire.receive()
             while skips_rows and _has_rows(found):
                 found = self._wire.receive()
-            reply = read_rows(found) if _has_rows(found) else json.loads(bytes(found))
+            reply = read_rows(found) if _has_rows(found) else json.loads(bytes(found).decode())
         except OperationalError as error:
             self.close()
             error.outcome_known = False

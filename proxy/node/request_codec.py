@@ -2,23 +2,28 @@
 
     {"requests": [["Begin", "read committed"], ["Execute", "DELETE FROM t WHERE id = $1", [7], 0]], "id": 1}
 
-The requests of a line run in order until one fails. The reply is that error, or the result of the last request.
+The requests of a line run in order until one fails. The reply is that error, or the result of the last request. A
+short result is a single "end" line, which also has its "columns" and "values".
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from typing import Any, get_args
 
+import msgspec
+
 from duckraft.engine.errors import Error
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot
+from duckraft.engine.types import Row
 
 from ..lines import requests
 from ..lines.rows import read_described
 from ..lines.values import described, described_parameters
 
 START = b'{"requests": '
+_PLAIN = frozenset({type(None), bool, int, str})
 _KINDS = {kind.__name__: kind for kind in get_args(Request)}
 
 
@@ -33,9 +38,12 @@ def _encode(request: Request) -> list[Any]:
     return [type(request).__name__, *(described(getattr(request, name)) for name in request.__match_args__)]
 
 
-def decode(line: bytes) -> requests.Statements | requests.Malformed:
+def decode(line: bytes) -> requests.Request | None:
     """Read a line that begins with START."""
-    fields = json.loads(line.decode())
+    try:
+        fields = msgspec.json.decode(line)
+    except msgspec.DecodeError:  # A text has an unpaired surrogate, which the line protocol reports.
+        return requests.read_line(line)
     try:
         batch = [_decode(*one) for one in fields["requests"]]
     except Error as error:
@@ -52,6 +60,18 @@ def decode(line: bytes) -> requests.Statements | requests.Malformed:
         frames=True,
         batch=batch,
     )
+
+
+def short_reply(
+    identifier: requests.Id, result: Result, rows: Sequence[Row], transaction: str
+) -> bytes | None:
+    """Return a whole result as one line, or None if JSON has no type for one of its values."""
+    end: dict[str, Any] = {"tag": result.tag, "rows": result.rowcount, "transaction": transaction}
+    if result.columns:
+        if not {type(value) for row in rows for value in row} <= _PLAIN:
+            return None
+        end["columns"], end["values"] = [(one.name, one.type) for one in result.columns], rows
+    return msgspec.json.encode({"id": identifier, "end": end}) + b"\n"
 
 
 def _decode(name: str, *values: Any) -> Request:

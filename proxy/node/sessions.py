@@ -227,6 +227,13 @@ class NodeSession(RemoteSession):
             legacy_protocol.add_reason(error)
             raise
 
+    def _result(self, reply: dict[str, Any]) -> Result:
+        if "values" not in (end := reply.get("end", ())):
+            return super()._result(reply)
+        self._ended(reply)
+        columns, rows = [Column(*one) for one in end["columns"]], [*map(tuple, end["values"])]
+        return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
+
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
@@ -357,6 +364,13 @@ class NodeConnection(LinesConnection):
         self.listening.statements += 1
         try:
             result = yield from self.session.submit(job.request.batch, wishes_of(job.request))
+            is_short = not (result.streaming or result.comes_as_arrow or self.session.context.notices)
+            if is_short and (not result.columns or self.session.context.execution.is_point):
+                rows = result.fetchall() if result.columns else []
+                if reply := request_codec.short_reply(job.request.id, result, rows, self._transaction):
+                    self.send(reply)
+                    return
+                result = Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
             self._answer(job, result, more=False)
         except ConnectionLost:
             raise

@@ -125,7 +125,7 @@ def test_a_wait_for_a_lock_ends_by_a_cancel_or_a_timeout(site, connect, setting,
         )
         if not setting:
             wait_for_a_waiter(site)
-            client.cancel()
+            client.cancel_safe()
         assert waiting.exception(60).sqlstate == sqlstate
     add_to_both(client, 1)
     assert values(client) == [1, 6]

@@ -9,11 +9,19 @@ from .wal import Bug, Simulation
 
 
 @pytest.mark.quick_cases(1)
-@pytest.mark.parametrize("seed", range(1, 4))
-def test_no_crash_loses_reorders_or_splits_a_commit(seed: int) -> None:
-    simulation = Simulation(seed)
-    simulation.run()
-    assert all(simulation.counts[event] for event in ("concurrent commit", "checkpoint", "crash"))
+def test_no_crash_loses_reorders_or_splits_a_commit() -> None:
+    events = set()
+    for seed in range(1, 4):
+        simulation = Simulation(seed)
+        simulation.run()
+        events |= simulation.counts.keys()
+    assert events >= {
+        "concurrent commit",
+        "commit on the loop",
+        "commit moved to a thread",
+        "checkpoint",
+        "crash",
+    }
 
 
 @pytest.mark.slow
