@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from .. import interruption
 from ..catalog.standby import takes_no_changes
-from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
+from ..errors import LockTimeoutError, Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
 from ..executor.context import Context
 from ..executor.dml.temporary import note_temporaries
 from ..gateway.gateway import Gateway
@@ -284,7 +284,7 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
 def data_version(context: Context) -> Result:
     """Answer `node_requests.DataVersion`. A prepared transaction may already be committed in another group."""
     gateway = context.gateway
-    is_settled = not gateway.transactions.prepared.names and gateway.transactions.failure is None
+    is_settled = not gateway.transactions.prepared.unresolved and gateway.transactions.failure is None
     version = gateway.versions.token if is_settled else None
     return Result((Column("data_version", "VARCHAR"),), "SELECT", rows=[(version,)])
 
@@ -321,8 +321,8 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
         context.held_commits = holds.watch()
     elif held is None:
         context.held_commits = holds.hold(duration_s)
-    else:  # One that was too short stays so, for who lets it go.
-        holds.renew(held, duration_s)
+    elif not holds.renew(held, duration_s) and isinstance(context.request, Snapshot):
+        raise LockTimeoutError("could not take a snapshot before the pause of commits ended")
     is_for_fragments = Hint.PLANNED in context.request.hints
     is_over_views = Hint.OVER_VIEWS in context.request.hints
     if context.client.node and not is_over_views and transactions.shared.is_held_up():
@@ -330,9 +330,8 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
         raise OperationalError(
             "cannot take a snapshot until a checkpoint has ended", sqlstate="55006", retryable=True
         ).because(Reason.CHECKPOINTING)
-    names = (
-        transactions.shared.prepared.names
-    )  # Before it looks: one that ends now is in both rather than in none.
+    # Before it looks: one that ends now is in both rather than in none.
+    names = transactions.shared.prepared.unresolved
     begun = transactions.begin(
         Isolation.REPEATABLE_READ, read_only=transactions.default_read_only, waits=False
     )

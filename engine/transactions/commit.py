@@ -92,6 +92,11 @@ class _Commit:
     earlier: Sequence[Signal] = ()
     error: Exception | None = None
 
+    @property
+    def is_in_memory(self) -> bool:
+        """Whether it has only write sets."""
+        return all(writer.rows for writer in self.writers)
+
 
 class CommitPipeline:
     """That of one database. Safe for threads."""
@@ -124,11 +129,13 @@ class CommitPipeline:
         commit = _Commit(wal, transaction, writers, operations, Signal())
         try:
             interrupt = yield from self._run(commit)
-        except BaseException as error:
-            if commit.may_be_logged and not isinstance(
-                error, Error
-            ):  # No later record may overtake this one.
-                self._abandon(wal, writers, OperationalError("a commit was interrupted"))
+        except Error:
+            raise
+        except BaseException:
+            with self._admission:  # The WAL writer must not log it after all.
+                commit.error = error = OperationalError("a commit was interrupted")
+            if commit.may_be_logged:  # No later record may overtake this one.
+                self._abandon(wal, writers, error)
             raise
         finally:
             commit.ended.set()
@@ -147,7 +154,7 @@ class CommitPipeline:
             yield log_and_wake
         if not commit.sequence:
             yield BLOCKING
-            is_contended = not self._latest.is_set and all(writer.rows for writer in commit.writers)
+            is_contended = not self._latest.is_set and commit.is_in_memory
             if is_contended and wal is not None and not wal.is_replicated:
                 # This thread then sleeps once, instead of for the log, the earlier commits and the fsync in turn.
                 log_and_wake(partial(self._finish_for_thread, commit, woken := Signal()))
@@ -159,21 +166,23 @@ class CommitPipeline:
         crashpoints.reach("decision-appended")
         if not commit.ended.is_set:
             interrupt = (yield from _wait_for(commit.earlier)) or interrupt
-            if not self._can_finish(commit):
+            if not self._try_finish(commit):
                 yield BLOCKING
-            self._finish(commit)
+                self._finish(commit)
         return interrupt
 
-    def _can_finish(self, commit: _Commit) -> bool:
-        return not self._gate.delays_commits and (
-            commit.wal is None or commit.wal.is_durable(commit.sequence)
+    def _try_finish(self, commit: _Commit) -> bool:
+        """Do `_finish`, or return False if that might have to wait."""
+        return (
+            commit.is_in_memory
+            and (commit.wal is None or commit.wal.is_durable(commit.sequence))
+            and self._gate.try_commit(partial(self._finish, commit))
         )
 
     def _finish_for_thread(self, commit: _Commit, woken: Signal) -> None:
         """In the WAL writer: finish a commit if that needs no wait, and wake its thread."""
         try:
-            if commit.sequence and all(one.is_set for one in commit.earlier) and self._can_finish(commit):
-                self._finish(commit)
+            if commit.sequence and all(one.is_set for one in commit.earlier) and self._try_finish(commit):
                 commit.ended.set()
         except Exception as error:
             commit.error = error
@@ -214,27 +223,29 @@ class CommitPipeline:
         for writer in writers:
             writer.store.check()
 
-    def _finish(self, commit: _Commit) -> None:
-        """Complete a logged commit that is next on all its shards."""
+    def _finish(self, commit: _Commit, number: int | None = None) -> None:
+        """Complete a logged commit that is next on all its shards. number: the gate's, if the caller is inside."""
         wal, transaction, writers, sequence = commit.wal, commit.transaction, commit.writers, commit.sequence
         if wal is not None:
             wal.wait(sequence)
         crashpoints.reach("decision-synced")
         if len(writers) > 1:
             transaction.enter("apply")
-        self._apply(writers, sequence)
+        self._apply(writers, sequence, self._gate.committing() if number is None else nullcontext(number))
         if wal is None:
             self._supervisor.check()  # There is nothing to replay.
         else:
             wal.applied(sequence)
 
-    def _apply(self, writers: Sequence[ShardWriter], sequence: int) -> None:
+    def _apply(
+        self, writers: Sequence[ShardWriter], sequence: int, gate: AbstractContextManager[int]
+    ) -> None:
         in_duckdb = [writer for writer in writers if not writer.rows]
         with self._memory.reserve() if in_duckdb else nullcontext():
             for writer in in_duckdb:
                 with suppress(Error):  # `apply` retries this, but inside the gate.
                     writer.store.memtable.flush()
-            with self._applying([writer.number for writer in writers]), self._gate.committing() as number:
+            with self._applying([writer.number for writer in writers]), gate as number:
                 for writer in writers:
                     writer.apply(sequence)
                     writer.committed = number

@@ -91,11 +91,12 @@ class CommitHolds:
             self._held[held] = self._clock() + duration_s
             return held
 
-    def renew(self, held: Hold, duration_s: float) -> None:
-        """Hold on for so long from now, unless a commit was faster."""
+    def renew(self, held: Hold, duration_s: float) -> bool:
+        """Hold on for so long from now, or return False if a commit was faster."""
         with self._changed:
             if held in self._held:
                 self._held[held] = self._clock() + duration_s
+            return held in self._held
 
     def let_go(self, held: Hold) -> bool:
         """Let commits go on. False if one has begun since, as the time was over."""

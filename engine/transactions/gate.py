@@ -54,10 +54,17 @@ class CommitGate:
         """Whether no commit is being made visible now."""
         return self._open is not _Room.COMMITS or not self._inside
 
-    @property
-    def delays_commits(self) -> bool:
-        """Whether a commit would have to wait for snapshots now."""
-        return not self._may_enter(_Room.COMMITS, _Room.SNAPSHOTS)
+    def try_commit(self, apply: Callable[[int], None]) -> bool:
+        """Call a function as the block of `committing`, or return False if that would have to wait."""
+        with self._changed:
+            if not self._may_enter(_Room.COMMITS, _Room.SNAPSHOTS):
+                return False
+            number = self._occupy(_Room.COMMITS)
+        try:
+            apply(number)
+        finally:
+            self._leave()
+        return True
 
     @contextmanager
     def committing(self) -> Iterator[int]:
@@ -96,11 +103,14 @@ class CommitGate:
                         self._changed.wait()
                 finally:
                     self._waiting[room] -= 1
-            self._open = room
-            self._inside += 1
-            if room is _Room.COMMITS:
-                self._commits += 1
-            return self._commits
+            return self._occupy(room)
+
+    def _occupy(self, room: _Room) -> int:
+        self._open = room
+        self._inside += 1
+        if room is _Room.COMMITS:
+            self._commits += 1
+        return self._commits
 
     def _may_enter(self, room: _Room, other: _Room) -> bool:
         """An empty gate is for whom it was opened; a newcomer does not join others while the other room waits."""

@@ -45,7 +45,7 @@ from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, 
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .batch_locks import rows_of_batch
-from .distributed.names import prepared_in, public_name
+from .distributed.names import PREFIX, prepared_in, public_name
 from .key_locks import referred
 from .locks import Mode, Resource, relation
 from .transaction import State, Transaction
@@ -234,6 +234,17 @@ class PreparedTransactions:
         """Of all that are prepared, and not yet known to be over."""
         with self._guard:
             return [name for name, one in self._known.items() if one.head is not None]
+
+    @property
+    def unresolved(self) -> Sequence[str]:
+        """These are `names` and the parts of distributed transactions that are being prepared.
+
+        Such a part may have committed its PREPARE already, and can then be decided without another commit here.
+        """
+        with self._guard:
+            return [
+                name for name, one in self._known.items() if one.head is not None or name.startswith(PREFIX)
+            ]
 
     def orphans(self, sessions: Collection[str]) -> Sequence[str]:
         """The `names` of those whose session is not among these open ones."""

@@ -11,7 +11,7 @@ from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
 
-from ..errors import Error, OperationalError
+from ..errors import OperationalError
 from ..tasks import Wake
 from ..threads import start_thread
 
@@ -53,7 +53,7 @@ class WalWriter:
                         return
                 continue
             batch += [self._requests.get() for _ in range(self._requests.qsize())]
-            with suppress(Error):  # Each commit meets the error again.
+            with suppress(Exception):  # Each commit then tries for itself, and handles the error.
                 self._log.sync(max(append() for append, _ in batch))
             for _, wake in batch:
                 wake()

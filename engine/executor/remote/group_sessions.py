@@ -100,6 +100,14 @@ class GroupSessions:
             and self.snapshot_of is self._context.connections.transactions.current
         )
 
+    @property
+    def has_legacy_nodes(self) -> bool:
+        """Whether a session in a group is at a node of an earlier release."""
+        return any(
+            group != HOME and cast("GroupSession", one.connection).is_legacy
+            for group, one in self._sessions.items()
+        )
+
     def open(self, group: str) -> PrimarySession:
         """Return the session on a group's database, with the settings of this one. Raises errors.Error."""
         retry = Retry(_TIMEOUT_S)

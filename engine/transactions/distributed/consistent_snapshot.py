@@ -21,14 +21,15 @@ from .steps import End, Hold, IsDecided, LetGo, RollBack, Steps, Together
 _ATTEMPTS = 7
 
 
-def cut(groups: Sequence[str], slow: Collection[str] = ()) -> Steps[None]:
+def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = False) -> Steps[None]:
     """Begin a transaction in each of these groups, all of which see the same moment. Raises errors.Error.
 
-    slow: the caller adds groups to it as it measures their answers.
+    slow: the caller adds groups to it as it measures their answers. by_name: always pause them in that order, which
+    has deciding groups first. Nodes of earlier releases need it, since they list a prepared transaction too late.
     """
-    for attempt in range(_ATTEMPTS):
+    for attempt in range(by_name, _ATTEMPTS):
         # Otherwise by name, because readers that pause groups in different orders wait for each other.
-        ordered = sorted(groups, key=lambda group: (group not in slow, group))
+        ordered = sorted(groups, key=lambda group: (by_name or group not in slow, group))
         try:
             is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
             while is_outdated and attempt:

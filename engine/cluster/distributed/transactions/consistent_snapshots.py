@@ -179,7 +179,8 @@ class _Cutting:
             try:
                 for group in found:
                     self._holders.open(group)  # Not while another group holds its commits.
-                complete(drive(cut(sorted(found), self._slow_s), self._ask))
+                by_name = self._holders.has_legacy_nodes
+                complete(drive(cut(sorted(found), self._slow_s, by_name=by_name), self._ask))
             except Error as error:
                 if error.reason_code is Reason.CHECKPOINTING:
                     time.sleep(_CHECKPOINT_STEP_S)

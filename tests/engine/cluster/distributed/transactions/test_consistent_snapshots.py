@@ -15,9 +15,12 @@ import pytest
 from duckraft.engine.cluster.distributed.transactions import consistent_snapshots
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, SerializationError
+from duckraft.engine.node_requests import End, Snapshot
 from duckraft.engine.session import Session
+from duckraft.engine.tasks import complete
 from duckraft.engine.transactions import commit_holds
 from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
+from duckraft.engine.transactions.prepared import PreparedTransactions
 from tests.engine.cluster.distributed.bank import add, once_let_go, transfer
 from tests.engine.cluster.distributed.in_process import InProcess, _Session
 from tests.engine.transactions.test_commit_holds import committing
@@ -67,6 +70,32 @@ def test_no_group_pauses_its_commits_while_a_slow_one_takes_its_snapshot(home, b
     monkeypatch.setattr(consistent_snapshots, "time", clock)
     assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
     assert paused == [[], []]
+
+
+def test_a_snapshot_lists_a_transaction_whose_prepare_has_only_just_committed(home, monkeypatch):
+    keep, listed = PreparedTransactions.keep, []
+
+    def keep_late(registry, prepared, head):
+        (group,) = (
+            one
+            for one in home.gateway.groups.databases.values()
+            if one.gateway.transactions.prepared is registry
+        )
+        with group.session() as reader:
+            listed.append(reader.execute("HOLD COMMITS FOR 1 MILLISECONDS").fetchall() == [(prepared.name,)])
+        keep(registry, prepared, head)
+
+    monkeypatch.setattr(PreparedTransactions, "keep", keep_late)
+    home.session().execute("UPDATE accounts SET balance = 0")
+    assert listed == [True, True]
+
+
+def test_an_attempt_ends_when_its_pause_has_been_overtaken(home):
+    group = home.gateway.groups.databases["east"]
+    complete((reader := group.session()).submit([Snapshot(1), End(commits=False)]))
+    group.session().execute("UPDATE accounts SET balance = 0")
+    with pytest.raises(OperationalError, match="pause of commits ended"):
+        complete(reader.submit([Snapshot(1)]))
 
 
 def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
