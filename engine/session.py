@@ -14,18 +14,19 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from . import forking, interruption
+from . import forking
 from .access.masking import masked
 from .commands.settings import keep_initial
 from .dispatch import pipeline
-from .dispatch.cached_plans import CachedPlan, CachedPlans
+from .dispatch.cached_plans import CachedPlans
 from .dispatch.deprecated_lookups import DeprecatedLookups
 from .dispatch.open_results import OpenResults
 from .dispatch.out_of_memory import is_repeatable
 from .dispatch.reconnection import Reconnection
-from .errors import Error, InterfaceError, Notice, QueryCanceledError, as_error, is_bug
+from .dispatch.statement_lifecycle import StatementLifecycle
+from .errors import Error, InterfaceError, Notice, QueryCanceledError, is_bug
 from .executor import last_value, prepared_statements
 from .executor.context import Context
 from .executor.dml import frame_views, temporary
@@ -36,10 +37,8 @@ from .executor.remote.read_consistency import catch_up
 from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
 from .gateway.results.query_start import Always, WantsArrow
 from .gateway.results.result import Result
-from .gateway.services.access_control import EMBEDDED
 from .gateway.services.sessions import Client
 from .interruption import Running
-from .monitoring.execution import Execution
 from .node_requests import Request
 from .parser import nesting
 from .parser.dialect import Dialect
@@ -95,7 +94,7 @@ class SharedState(Protocol):
     def descriptions(self) -> Descriptions: ...
 
 
-class Session(DeprecatedLookups):
+class Session(StatementLifecycle, DeprecatedLookups):
     """Made by `Database.session()`; used by one thread at a time, but for `cancel`.
 
     name: unique among the sessions of the database. client: who it works for. context: what its statements share;
@@ -237,16 +236,6 @@ class Session(DeprecatedLookups):
             self._results.add(result)
         return result
 
-    def _reported(self, running: Running, error: BaseException) -> BaseException:
-        """Return what the client is told of a statement that has raised."""
-        if isinstance(error, QueryCanceledError):
-            # Whoever waits for rows of a shard is not told why it was canceled.
-            error = running.error or error
-        if self._reconnection.is_due() and isinstance(error, Exception):
-            error = self._reconnection.explain(running, error)
-        is_direct = self.client.protocol == EMBEDDED and not self.client.node  # A server logs a bug first.
-        return as_error(error) if is_direct and is_bug(error) else error
-
     def resume(self) -> None:
         """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
         self.context.security.expire_local()
@@ -256,86 +245,6 @@ class Session(DeprecatedLookups):
     def abort_for_restart(self) -> None:
         """As `Member.abort_for_restart`. Any thread may call it, any number of times."""
         self._reconnection.abort(self.running)
-
-    def try_cached(
-        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
-    ) -> Result | None:
-        """As `execute`, for a plan of `cached_plans`; None if nothing was done, since it needs more than memory.
-
-        It never waits or raises, so an event loop may call it.
-        """
-        context = self.context
-        if plan.run is None or (plan.task and context.connections.transactions.current is None):
-            return None
-        if (arguments := self._enter_cached(plan, parameters, None)) is None:
-            return None
-        began_at, began_s = time.time(), time.monotonic()
-        execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
-        context.execution, context.wants_arrow = execution, arrow
-        try:
-            result = plan.run(arguments)
-        finally:
-            context.wants_arrow = None
-            context.limits.leave()
-        if plan.is_query and self._reconnection.is_due():
-            return None
-        if result is not None:
-            self.statement, self.since = plan.shown, began_at
-            execution.rows = max(result.rowcount, result.kept_rows)
-            if self._is_monitored:
-                context.gateway.monitor.finish(execution, time.monotonic() - began_s)
-        return result
-
-    def run_cached(
-        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
-    ) -> Task[Result | None]:
-        """As `try_cached`, as a task that may wait and can be canceled. Raises errors.Error."""
-        if plan.task is None:
-            return None
-        context = self.context
-        running = Running(context.connections.interrupt, context.timeout_s)
-        if (arguments := self._enter_cached(plan, parameters, running)) is None:
-            running.end()
-            return None
-        self._begin(running, plan.shown, parameters)
-        execution, context.wants_arrow = context.execution, arrow
-        try:
-            running.enter(has_thread=False)
-            result = yield from self.cached_plans.guard(plan, plan.task(arguments))
-            if result is None:
-                running.on_end = None
-            else:
-                execution.rows = max(result.rowcount, result.kept_rows)
-            if (transaction := context.connections.transactions.current) is not None and transaction.failure:
-                yield BLOCKING  # It is about to be rolled back.
-            return result
-        except BaseException as error:
-            context.notices.clear()
-            execution.fail(error)
-            if (reported := self._reported(running, error)) is error:
-                raise
-            raise reported from (error if is_bug(error) else None)
-        finally:
-            context.wants_arrow = None
-            running.leave()
-            running.end()
-            context.limits.leave()
-
-    def _enter_cached(
-        self, plan: CachedPlan, parameters: Parameters, running: Running | None
-    ) -> list[Any] | None:
-        """Enter the session's limits and return a plan's arguments, if the plan can run now."""
-        limits = self.context.limits
-        if (
-            not self._results.are_idle()
-            or self._reconnection.is_due()
-            or not limits.enter(running, waits=False)
-        ):
-            return None
-        if self._closed or (arguments := self.cached_plans.arguments(plan, parameters)) is None:
-            limits.leave()
-            return None
-        return arguments
 
     def submit(
         self,
@@ -364,11 +273,6 @@ class Session(DeprecatedLookups):
             return self.execute(request.sql, request.parameters, rows, arrow=arrow)
         finally:
             context.request = outer
-
-    @property
-    def _is_monitored(self) -> bool:
-        """What another node sends is counted there."""
-        return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
 
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
         """Run a query once more, for Arrow of these types. What it has to tell was told the first time."""
@@ -512,17 +416,6 @@ class Session(DeprecatedLookups):
 
     def _resolved(self, sql: str) -> str:
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
-
-    def _begin(self, running: Running, statement: str, parameters: Parameters) -> None:
-        """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
-        self._running = running
-        self.statement, self.since = statement, time.time()
-        execution = Execution(statement, self.name, self.since, self.client.user, parameters)
-        self.context.execution = execution
-        # A user-defined function may run statements in another session, while its caller holds a slot.
-        self.context.may_queue = self.is_counted and interruption.current() is None
-        if self._is_monitored:
-            running.on_end = partial(self.context.gateway.monitor.finish, execution)
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
         """Plan a query without running it. Raises errors.Error."""

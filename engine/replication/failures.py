@@ -22,3 +22,25 @@ def not_primary(why: str) -> NotPrimaryError:
         f"this node is not the primary: {why}",
         hint="Nothing was changed. Retry the statement, which will be forwarded to the primary. See SHOW PRIMARY.",
     )
+
+
+def too_few_acknowledged() -> OperationalError:
+    """Return the error for a commit whose outcome was not known in time."""
+    return OperationalError(
+        "the outcome of the commit is unknown: too few nodes have acknowledged it",
+        sqlstate="40003",
+        hint="Check whether the change was applied before retrying. SHOW REPLICAS shows the position of "
+        "each replica.",
+        outcome_known=False,
+    )
+
+
+def not_yet_visible() -> OperationalError:
+    """Return the error for a commit that is left to the replay, behind a MARK."""
+    return OperationalError(
+        "the change is committed, but is not yet visible: it is waiting for a multi-node query to "
+        "take its snapshot",
+        sqlstate="40003",
+        hint="Do not retry. The change will be visible shortly.",
+        outcome_known=False,
+    )

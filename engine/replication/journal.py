@@ -30,7 +30,7 @@ from ..storage.log_clock import LogClock
 from ..tasks import Wake
 from .acknowledging import Acknowledging
 from .barriers import Barriers
-from .failures import BaseBackupNeededError, not_primary
+from .failures import BaseBackupNeededError, not_primary, not_yet_visible, too_few_acknowledged
 from .pacing import Pacing
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
@@ -230,23 +230,11 @@ class Journal:
             has_its_turn = ticket.change is None or self._may_be_shown(ticket, ticket.change)
             del self._tickets[index]
         if ticket.committed is None:
-            raise OperationalError(
-                "the outcome of the commit is unknown: too few nodes have acknowledged it",
-                sqlstate="40003",
-                hint="Check whether the change was applied before retrying. SHOW REPLICAS shows the position of "
-                "each replica.",
-                outcome_known=False,
-            )
+            raise too_few_acknowledged()
         if not ticket.committed:
             raise not_primary("another node became the primary before the change was committed")
         if not has_its_turn:
-            raise OperationalError(
-                "the change is committed, but is not yet visible: it is waiting for a multi-node query to "
-                "take its snapshot",
-                sqlstate="40003",
-                hint="Do not retry. The change will be visible shortly.",
-                outcome_known=False,
-            )
+            raise not_yet_visible()
 
     def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
         """Wait for the MARKs before a committed record. If that takes too long, the replay gets it."""

@@ -57,6 +57,8 @@ class Wire:
         self._splitter = Splitter()
         self._received: deque[bytes | Frame] = deque()
         self._read_bytes = _READ_BYTES
+        self._failure: OperationalError | None = None
+        """`has_received` leaves it to the next `receive`."""
         self.is_encrypted = False
         self.max_line_bytes = 0
         """The longest line that the server takes; 0 if it did not say."""
@@ -153,7 +155,8 @@ class Wire:
         """Take in what has arrived, and return whether the last line begins like this. It never waits."""
         try:
             self._read_available()
-        except OperationalError:  # The next `receive` meets it again.
+        except OperationalError as error:
+            self._failure = error
             return False
         except BaseException:
             self.close()  # As in `_read`.
@@ -192,6 +195,8 @@ class Wire:
 
     def _read(self) -> None:
         try:
+            if self._failure is not None:
+                raise self._failure
             event = self._read_available()
         except BaseException:
             # Ctrl-C may have dropped bytes that were received. The next read would wait for them forever.

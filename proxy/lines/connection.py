@@ -546,7 +546,8 @@ class LinesConnection(Connection[Message]):
 
     def _fail(self, request: requests.Statements, error: Exception, base: int = 0) -> None:
         if isinstance(error, Error):
-            error = _moved(error, base)
+            if error.position is not None:
+                error.position += base  # It is counted in the whole text.
         else:
             if not isinstance(error, RecursionError):
                 log.exception("unexpected error while running a statement")
@@ -585,13 +586,6 @@ def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
 
 def _stopping() -> QueryCanceledError:
     return QueryCanceledError("terminating connection due to shutdown", sqlstate="57P01", retryable=True)
-
-
-def _moved(error: Error, base: int) -> Error:
-    """The error with its position counted in the whole text."""
-    if error.position is not None:
-        error.position += base
-    return error
 
 
 def _known(count: int) -> int | None:

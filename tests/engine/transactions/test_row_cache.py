@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.executor.dml.point.tables import describe
 from duckraft.engine.storage import duck
 from duckraft.engine.transactions.row_cache import INEXACT
-from duckraft.engine.transactions.write_set import UNKNOWN
+from duckraft.engine.transactions.write_set import UNKNOWN, WriteSet
 
 
 @pytest.fixture
@@ -55,6 +55,20 @@ def test_once_the_size_of_pages_is_known_a_miss_brings_a_whole_run(database):
     assert [cache.get(layout, (key,)) for key in range(16384)] == [(key, -key) for key in range(16384)]
     assert cache.get(layout, (-1,)) is UNKNOWN
     assert cache.size_bytes < 20 * 16384
+
+
+def test_text_keys_above_the_greatest_are_known_to_be_free_until_they_are_written(database):
+    cache, layout = cache_of(database, "CREATE TABLE t (k VARCHAR PRIMARY KEY)", "INSERT INTO t VALUES ('m')")
+    for number in range(8):
+        cache.load(layout, (str(number),))
+    assert [cache.get(layout, (key,)) for key in "mné"] == [UNKNOWN, None, None]
+    (writes := WriteSet()).put(layout, ("z",), None, ("z",), None)
+    with cache.changing(writes):
+        pass
+    assert [cache.get(layout, (key,)) for key in "zé"] == [UNKNOWN, None]
+    database.session().execute("INSERT INTO t SELECT 'é'")
+    database.gateway.transactions.show()
+    assert cache.get(layout, ("é",)) is UNKNOWN
 
 
 def test_no_run_is_read_that_would_push_out_other_pages(database):

@@ -31,6 +31,9 @@ class Client:
     def receive(self) -> m.Message:
         return self.coming.popleft()
 
+    def put_first(self, messages) -> None:
+        self.coming.extendleft(reversed(messages))
+
     def peek(self, ahead: int = 0) -> m.Message | None:
         return self.coming[ahead] if ahead < len(self.coming) else None
 

@@ -11,6 +11,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client as Identity
+from duckraft.engine.tasks import complete
 from duckraft.proxy.postgres import messages as m
 from tests.engine.executor.support import until
 from tests.proxy.postgres import frames
@@ -120,8 +121,8 @@ def by_protocol(client: Client, sql: str) -> Run:
         )
         if cached is None:
             return client.say(m.Bind("", "p", (), encoded, ()), m.Execute("", 0), m.Sync())
-        client.send(cached)
-        return client.answer()
+        client.send(cached) if isinstance(cached, bytes) else complete(cached)
+        return client.say()
 
     return run
 

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 
 import pytest
 
+from duckraft.engine.cluster.distributed.transactions import consistent_snapshots
 from duckraft.engine.database import Database
-from duckraft.engine.executor.remote.group_sessions import GroupSessions
 from duckraft.engine.session import Session
 from tests.engine.cluster.distributed.in_process import InProcess
 
@@ -61,12 +61,11 @@ def balances(session: Session) -> tuple[int, ...]:
 
 def once_let_go(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
     """Have something happen when the next query has its moment, and has read nothing yet."""
-    let_go, waiting = GroupSessions.let_go, [action]
+    cut, waiting = consistent_snapshots.cut, [action]
 
-    def and_then(sessions: GroupSessions, group: str) -> bool:
-        is_whole = let_go(sessions, group)
-        if group == GROUPS[-1] and waiting:
+    def and_then(groups, *more, **options):
+        yield from cut(groups, *more, **options)
+        if GROUPS[-1] in groups and waiting:
             waiting.pop()()
-        return is_whole
 
-    monkeypatch.setattr(GroupSessions, "let_go", and_then)
+    monkeypatch.setattr(consistent_snapshots, "cut", and_then)

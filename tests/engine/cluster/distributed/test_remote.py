@@ -10,9 +10,9 @@ from tests.engine.gateway.support import error_of, rows
 
 
 def test_a_point_write_of_a_known_shape_is_one_request(session, monkeypatch):
-    sent, execute = [], GroupSessions.execute
+    sent, submit = [], GroupSessions.submit
     monkeypatch.setattr(
-        GroupSessions, "execute", lambda *given, **more: sent.append(given[2]) or execute(*given, **more)
+        GroupSessions, "submit", lambda *given, **more: sent.append(given[2].sql) or submit(*given, **more)
     )
     for shape in ("INSERT INTO t (id) VALUES ({})", "UPDATE t SET v = 1 WHERE id = {}"):
         for key in range(2000, 2006):

@@ -6,8 +6,10 @@ import json
 
 import pytest
 
-from duckraft.engine.executor.queries import fragments, scan_report
+from duckraft.engine.executor.queries import scan_report
 from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.session import Session
+from duckraft.proxy.node.legacy_protocol import request_of, statement_of
 from tests.engine.cluster.distributed.both import opened
 from tests.engine.gateway.support import rows
 
@@ -57,8 +59,14 @@ def test_shuffled_fragments_count_too(coordinator):
 
 def test_a_group_of_an_earlier_release_leaves_the_report_out(coordinator, monkeypatch):
     assert analyzed(coordinator, FILTERED) == (1, [("A.b", 40_000, 400, HINT.format('"k"'))])
-    for marker in ("LAST_SCANS", "PROFILED"):
-        monkeypatch.setattr(fragments, marker, "unknown")
+    submit = Session.submit
+
+    def as_sql(session, batch, *more):
+        return submit(
+            session, [request_of(*statement_of(one), is_from_coordinator=True) for one in batch], *more
+        )
+
+    monkeypatch.setattr(Session, "submit", as_sql)
     assert analyzed(coordinator, FILTERED) == (1, [])
 
 

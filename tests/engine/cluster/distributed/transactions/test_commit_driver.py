@@ -60,11 +60,11 @@ def count(session: Session) -> int:
 def test_what_it_has_left_is_settled_as_the_deciding_group_says(
     home: Database, monkeypatch: pytest.MonkeyPatch, last: str, rows: int
 ) -> None:
-    execute, end = GroupSessions.execute, GroupSessions.end
+    submit, end = GroupSessions.submit, GroupSessions.end
 
     def and_then_goes(run):
-        def step(sessions, group, sql, *more, **named):
-            result = run(sessions, group, sql, *more, **named)
+        def step(sessions, group, request, *more, **named):
+            result, sql = (yield from run(sessions, group, request, *more, **named)), request.sql
             if sql == last or (last != "COMMIT" and sql.startswith(last)):
                 sessions.close()
                 raise Gone
@@ -73,7 +73,7 @@ def test_what_it_has_left_is_settled_as_the_deciding_group_says(
         return step
 
     with monkeypatch.context() as patched:
-        patched.setattr(GroupSessions, "execute", and_then_goes(execute))
+        patched.setattr(GroupSessions, "submit", and_then_goes(submit))
         patched.setattr(GroupSessions, "end", and_then_goes(end))
         with pytest.raises(Gone):
             home.session().execute("INSERT INTO t SELECT * FROM range(100)")
@@ -91,9 +91,9 @@ def test_a_commit_that_the_deciding_group_cannot_show_is_one(
 ) -> None:
     end = GroupSessions.end
 
-    def and_cannot_show_it(sessions: GroupSessions, group: str, sql: str) -> None:
-        end(sessions, group, sql)
-        if sql == "COMMIT":
+    def and_cannot_show_it(sessions: GroupSessions, group: str, request):
+        yield from end(sessions, group, request)
+        if request.sql == "COMMIT":
             raise NotShownError("the change is committed, but cannot be shown: the disk is full")
 
     session = home.session()
@@ -117,7 +117,7 @@ def test_a_commit_that_was_stopped_leaves_nothing_to_the_next_statement(
     session.execute("BEGIN")
     session.execute("INSERT INTO t SELECT * FROM range(100)")
     with monkeypatch.context() as patched:
-        patched.setattr(GroupSessions, "execute", stop)
+        patched.setattr(GroupSessions, "submit", stop)
         with pytest.raises(KeyboardInterrupt):
             session.execute("COMMIT")
     session.execute("INSERT INTO t VALUES (1000)")

@@ -169,7 +169,7 @@ def test_an_interrupted_prepare_commits_only_if_it_was_complete(
     asking, asked = commit_driver._ask, []
 
     def and_then_goes(*arguments):
-        asked.append(asking(*arguments))
+        asked.append((yield from asking(*arguments)))
         if len(asked) == steps:
             raise Gone
 

@@ -1,0 +1,144 @@
+"""This part of `Session` makes a statement cancelable and monitored, and runs cached plans within that frame."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from typing import Any
+
+from .. import interruption
+from ..errors import QueryCanceledError, as_error, is_bug
+from ..executor.context import Context
+from ..gateway.results.query_start import WantsArrow
+from ..gateway.results.result import Result
+from ..gateway.services.access_control import EMBEDDED
+from ..gateway.services.sessions import Client
+from ..interruption import Running
+from ..monitoring.execution import Execution
+from ..tasks import BLOCKING, Task
+from ..types import Parameters
+from .cached_plans import CachedPlan, CachedPlans
+from .open_results import OpenResults
+from .reconnection import Reconnection
+
+
+class StatementLifecycle:
+    """This is a base class of `Session`, which sets these attributes."""
+
+    context: Context
+    client: Client
+    name: str
+    statement: str
+    since: float
+    is_counted: bool
+    cached_plans: CachedPlans
+    _running: Running | None
+    _results: OpenResults
+    _reconnection: Reconnection
+    _closed: bool
+
+    def try_cached(
+        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
+    ) -> Result | None:
+        """As `execute`, for a plan of `cached_plans`; None if nothing was done, since it needs more than memory.
+
+        It never waits or raises, so an event loop may call it.
+        """
+        context = self.context
+        if plan.run is None or (plan.task and context.connections.transactions.current is None):
+            return None
+        if (arguments := self._enter_cached(plan, parameters, None)) is None:
+            return None
+        began_at, began_s = time.time(), time.monotonic()
+        execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
+        context.execution, context.wants_arrow = execution, arrow
+        try:
+            result = plan.run(arguments)
+        finally:
+            context.wants_arrow = None
+            context.limits.leave()
+        if plan.is_query and self._reconnection.is_due():
+            return None
+        if result is not None:
+            self.statement, self.since = plan.shown, began_at
+            execution.rows = max(result.rowcount, result.kept_rows)
+            if self._is_monitored:
+                context.gateway.monitor.finish(execution, time.monotonic() - began_s)
+        return result
+
+    def run_cached(
+        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
+    ) -> Task[Result | None]:
+        """As `try_cached`, as a task that may wait and can be canceled. Raises errors.Error."""
+        if plan.task is None:
+            return None
+        context = self.context
+        running = Running(context.connections.interrupt, context.timeout_s)
+        if (arguments := self._enter_cached(plan, parameters, running)) is None:
+            running.end()
+            return None
+        self._begin(running, plan.shown, parameters)
+        execution, context.wants_arrow = context.execution, arrow
+        try:
+            running.enter(has_thread=False)
+            result = yield from self.cached_plans.guard(plan, plan.task(arguments))
+            if result is None:
+                running.on_end = None
+            else:
+                execution.rows = max(result.rowcount, result.kept_rows)
+            if (transaction := context.connections.transactions.current) is not None and transaction.failure:
+                yield BLOCKING  # It is about to be rolled back.
+            return result
+        except BaseException as error:
+            context.notices.clear()
+            execution.fail(error)
+            if (reported := self._reported(running, error)) is error:
+                raise
+            raise reported from (error if is_bug(error) else None)
+        finally:
+            context.wants_arrow = None
+            running.leave()
+            running.end()
+            context.limits.leave()
+
+    def _enter_cached(
+        self, plan: CachedPlan, parameters: Parameters, running: Running | None
+    ) -> list[Any] | None:
+        """Enter the session's limits and return a plan's arguments, if the plan can run now."""
+        limits = self.context.limits
+        if (
+            not self._results.are_idle()
+            or self._reconnection.is_due()
+            or not limits.enter(running, waits=False)
+        ):
+            return None
+        if self._closed or (arguments := self.cached_plans.arguments(plan, parameters)) is None:
+            limits.leave()
+            return None
+        return arguments
+
+    def _begin(self, running: Running, statement: str, parameters: Parameters) -> None:
+        """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
+        self._running = running
+        self.statement, self.since = statement, time.time()
+        execution = Execution(statement, self.name, self.since, self.client.user, parameters)
+        self.context.execution = execution
+        # A user-defined function may run statements in another session, while its caller holds a slot.
+        self.context.may_queue = self.is_counted and interruption.current() is None
+        if self._is_monitored:
+            running.on_end = partial(self.context.gateway.monitor.finish, execution)
+
+    @property
+    def _is_monitored(self) -> bool:
+        """What another node sends is counted there."""
+        return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
+
+    def _reported(self, running: Running, error: BaseException) -> BaseException:
+        """Return what the client is told of a statement that has raised."""
+        if isinstance(error, QueryCanceledError):
+            # Whoever waits for rows of a shard is not told why it was canceled.
+            error = running.error or error
+        if self._reconnection.is_due() and isinstance(error, Exception):
+            error = self._reconnection.explain(running, error)
+        is_direct = self.client.protocol == EMBEDDED and not self.client.node  # A server logs a bug first.
+        return as_error(error) if is_direct and is_bug(error) else error
