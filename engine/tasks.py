@@ -56,7 +56,9 @@ def complete_all(tasks: Sequence[Task[_T]]) -> list[_T]:
         while waits:
             del waits[task := _next_ready(waits)]
             try:
-                waits[task] = next(task)
+                while (wait := next(task)) is BLOCKING:
+                    pass
+                waits[task] = wait
             except StopIteration as end:
                 results[task] = end.value
             except Error as error:

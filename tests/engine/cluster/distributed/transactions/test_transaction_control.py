@@ -93,7 +93,7 @@ def test_what_a_coordinator_has_left_here_is_settled(
     asking, asked = commit_driver._ask, []
 
     def and_then_goes(context, sessions, wanted):
-        answer = asking(context, sessions, wanted)
+        answer = yield from asking(context, sessions, wanted)
         asked.append(wanted)
         if len(asked) == steps:
             raise Gone
