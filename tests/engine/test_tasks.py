@@ -33,9 +33,9 @@ def test_an_error_is_raised_when_all_tasks_have_ended():
         ended.append(number)
         raise OperationalError(str(number))
 
-    with pytest.raises(OperationalError, match="1"):
+    with pytest.raises(OperationalError, match="3"):
         complete_all([task(3), task(1)])
-    assert ended == [1, 3]
+    assert ended == [3, 1]
 
 
 def test_a_signal_wakes_early_and_late_subscribers_once():
