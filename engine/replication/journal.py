@@ -314,7 +314,7 @@ class Journal:
             self._progress.notify_all()
             if self._todo:
                 self._work.notify_all()
-        if self.driver.status().leads:
+        if (status := self.driver.status()).leads and status.matches:
             self.driver.wake()  # Now others may show it.
 
     def read(self, index: int) -> Record:

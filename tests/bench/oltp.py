@@ -117,7 +117,7 @@ def _measure(workload, reference, address, seconds):
     ]
 
 
-def _count_rows(address, scale, runs):
+def _count_rows(address, scale, runs, cache_size):
     """Return the latency of a repeated count(*) beside that of one DuckDB with as many rows."""
     query = "SELECT count(*) FROM pgbench_accounts"
     with duckdb.connect(config={"threads": 2}) as plain, psycopg.connect(address, autocommit=True) as client:
@@ -126,6 +126,7 @@ def _count_rows(address, scale, runs):
             "ours": lambda: client.execute(query).fetchall(),
             "plain": lambda: plain.execute(query).fetchall(),
         }
+        client.execute(f"SET GLOBAL result_cache_size = '{cache_size}'")
         times = take_turns(sides, 100 * runs)
     ours_s, plain_s = (statistics.median(times[side]) for side in sides)
     return f"{ours_s / plain_s:.1f} times DuckDB ({1000 * ours_s:.1f}/{1000 * plain_s:.2f} ms)"
@@ -197,7 +198,10 @@ def oltp(workloads, deployments, scale, seconds, runs, memory_limit):
         for kind in deployments:
             with _deployed(kind, memory_limit) as address:
                 _load(address, scale, workloads, kind)
-                click.echo(f"{kind}, count(*): {_count_rows(address, scale, runs)}")
+                for size in ("16MB", "0"):
+                    click.echo(
+                        f"{kind}, count(*), result cache {size}: {_count_rows(address, scale, runs, size)}"
+                    )
                 for name in workloads:
                     for one in (reference, address):
                         WORKLOADS[name](one, seconds)
