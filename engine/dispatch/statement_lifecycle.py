@@ -107,7 +107,7 @@ class StatementLifecycle:
         """Enter the session's limits and return a plan's arguments, if the plan can run now."""
         limits = self.context.limits
         if (
-            not self._results.are_idle()
+            (self._results.may_occupy and not self._results.are_idle())
             or self._reconnection.is_due()
             or not limits.enter(running, waits=False)
         ):

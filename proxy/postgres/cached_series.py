@@ -8,7 +8,7 @@ would send. A series that is declined has had no effect.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.results.result import Result
@@ -20,6 +20,7 @@ from . import messages, writer
 from .portal import Portal
 from .prepared_statements import Prepared, decoded
 from .reader import lone_execution
+from .shapes import Shape
 from .state import ClientState
 from .statements.tags import tag, tag_of_no_rows
 
@@ -37,51 +38,54 @@ _IDLE, _IN_TRANSACTION = writer.ready_for_query(b"I"), writer.ready_for_query(b"
 
 @dataclass(slots=True)
 class CachedSeries:
-    """head: what precedes its rows or its error. portal: None for a Query."""
+    """head: what precedes its rows or its error. prepared: None for a Query."""
 
     state: ClientState
     portals: dict[str, Portal]
     plan: CachedPlan
     head: bytes = b""
-    portal: Portal | None = None
+    prepared: Prepared | None = None
+    values: list[Any] | None = None
+    formats: tuple[int, ...] = ()
+    shape: Shape | None = None
 
     def try_answer(self) -> bytes | None:
         """Run it if that needs no wait, and return the answer."""
-        result = self.state.session.try_cached(self.plan, self.portal.values if self.portal else None)
+        result = self.state.session.try_cached(self.plan, self.values)
         return None if result is None else self._answer(result)
 
     def task(self) -> Task[bytes | None]:
         """Run it with short waits, and return the answer. Raises errors.Error."""
         try:
-            result = yield from self.state.session.run_cached(
-                self.plan, self.portal.values if self.portal else None
-            )
+            result = yield from self.state.session.run_cached(self.plan, self.values)
         except Error as error:
-            raise (error if self.portal is None else self.portal.prepared.located(error)) from None
+            raise (error if self.prepared is None else self.prepared.located(error)) from None
         return None if result is None else self._answer(result)
 
     def _answer(self, result: Result) -> bytes | None:
-        state, portal, answer, count = self.state, self.portal, self.head, 0
-        if portal is not None and portal.shape is not None:
+        state, prepared, shape, answer, count = self.state, self.prepared, self.shape, self.head, 0
+        context = state.session.context
+        if shape is not None:
             try:
                 rows = result.fetchall()
-                answer, count = answer + portal.shape.encoder.rows(rows), len(rows)
+                answer, count = answer + shape.encoder.rows(rows), len(rows)
             except Error:  # Only queries have rows here, so a worker can run it again.
                 return None
-        if state.session.context.notices:
+        if context.notices:
             answer += b"".join(map(writer.notice, state.take_notices()))
         answer += writer.command_complete(tag(result, count))
-        in_transaction = state.in_transaction  # A cached plan does not run in one that has failed.
-        if portal is None or portal.prepared.kind is StatementKind.TRANSACTION:
+        # A cached plan does not run in one that has failed.
+        in_transaction = context.connections.transactions.current is not None
+        if prepared is None or prepared.kind is StatementKind.TRANSACTION:
             self.portals.clear()
-            if portal is None:
+            if prepared is None:
                 state.statements.pop("", None)
             for setting in state.settle():
                 answer += writer.parameter_status(*setting)
         elif in_transaction:
-            state.uses_tables = portal.over = True
-            portal.rest = tag_of_no_rows(result) if portal.shape else ""
-            self.portals[""] = portal
+            state.uses_tables = True
+            rest = tag_of_no_rows(result) if shape else ""
+            self.portals[""] = Portal(prepared, self.values, self.formats, shape=shape, over=True, rest=rest)
         return answer + (_IN_TRANSACTION if in_transaction else _IDLE)
 
 
@@ -112,9 +116,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     except Error:
         return None
     head = _BOUND + (shape.description if shape else _NO_DATA) if is_described else _BOUND
-    return CachedSeries(
-        state, portals, plan, head, Portal(prepared, values, bind.result_formats, shape=shape)
-    )
+    return CachedSeries(state, portals, plan, head, prepared, values, bind.result_formats, shape)
 
 
 def messages_of(data: bytes) -> Sequence[messages.Message]:

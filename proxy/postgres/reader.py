@@ -65,6 +65,7 @@ _PORTAL_DESCRIPTION = Describe("P", "")
 _WHOLE_EXECUTION = Execute("", 0)
 _BIND, _BIND_HEAD_BYTES = ord("B"), 5
 _EXECUTE_AND_SYNC = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04"
+_USUAL_FORMATS: dict[bytes, tuple[int, ...]] = {b"\0\0": (), b"\0\1\0\0": (0,), b"\0\1\0\1": (1,)}
 _TAILS = {_EXECUTE_AND_SYNC: False, b"D\0\0\0\x06P\0" + _EXECUTE_AND_SYNC: True}
 
 
@@ -263,14 +264,11 @@ def _bind(body: bytes) -> Bind:
             values.append(None)
         else:
             values.append(b"")
-    (count,) = _unsigned_16(body, at)
-    at += 2
-    result_formats: tuple[int, ...] = ()
-    if count:
-        result_formats = struct.unpack_from(f"!{count}H", body, at)
-        at += 2 * count
-    if at != len(body):
-        raise _surplus()
+    if (result_formats := _USUAL_FORMATS.get(body[at:])) is None:
+        (count,) = _unsigned_16(body, at)
+        result_formats = struct.unpack_from(f"!{count}H", body, at + 2)
+        if at + 2 + 2 * count != len(body):
+            raise _surplus()
     portal = body[:portal_end].decode() if portal_end else ""
     return Bind(portal, body[portal_end + 1 : statement_end].decode(), formats, tuple(values), result_formats)
 

@@ -82,12 +82,12 @@ class ClientState:
     @property
     def rounds_numeric(self) -> bool:
         """Whether a `numeric` without a precision rounds a value that has too many decimals."""
-        return self.settings.get(ROUND_NUMERIC) == "on"
+        return self.settings.plain(ROUND_NUMERIC) == "on"
 
     @property
     def has_iso_intervals(self) -> bool:
         """Whether the client wants intervals as ISO 8601 writes them."""
-        return self.settings.get("intervalstyle") == "iso_8601"
+        return self.settings.plain("intervalstyle") == "iso_8601"
 
     def styled(self, columns: Sequence[Column]) -> Sequence[Column]:
         """The columns of a result for their encoders, with the client's style of intervals."""

@@ -146,6 +146,10 @@ class SessionSettings:
             return self._values[folded]
         return None if "." in folded else self._default(folded)
 
+    def plain(self, folded: str) -> str | None:
+        """Do `get` faster, for a setting that the session itself does not know."""
+        return self._values[folded] if folded in self._values else self._default(folded)
+
     def set(self, name: str, value: str, *, local: bool = False) -> None:
         """SET, or SET LOCAL, which outside a transaction does nothing. Raises errors.Error."""
         if is_security_setting(name.lower()):

@@ -217,7 +217,7 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
             needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
         )
     wants = context.wants_arrow
-    return isinstance(wants, Always | Texts) and bool(wants(plan.columns))
+    return wants is not None and isinstance(wants, Always | Texts) and bool(wants(plan.columns))
 
 
 class _KeyLockedError(UnsupportedError):
