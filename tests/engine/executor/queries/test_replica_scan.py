@@ -6,6 +6,7 @@ import json
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -233,6 +234,7 @@ def test_explain_analyze_adds_up_the_scans_of_all_nodes(session: Session, monkey
     sql = "EXPLAIN ANALYZE SELECT sum(k) FROM t WHERE g = 3"
     assert session.execute(sql).fetchall()[-1] == ("  scan of t: 10,000 rows scanned, 1,429 matched",)
     monkeypatch.setattr(
-        "duckraft.engine.executor.queries.replica_snapshots.LAST_SCANS", "unknown to earlier releases"
+        "duckraft.engine.executor.queries.replica_snapshots.LastScans",
+        SimpleNamespace(sql="unknown to earlier releases"),
     )
     assert "scan of" not in str(session.execute(sql).fetchall())

@@ -376,13 +376,13 @@ def test_a_follower_forgets_what_it_replays_a_change_of(tmp_path: Path) -> None:
         assert hits(follower.database) > 0
 
 
-def test_tables_over_groups_are_not_kept(database: Database) -> None:
+def test_tables_over_groups_are_kept_until_they_change(database: Database) -> None:
     with Database.open(shards=1) as group:
         database.gateway.groups = InProcess({"east": group})
         with database.session() as session:
             run(session, f"{TABLE} SHARD BY HASH (id) ON GROUPS (east)", FILL, ON)
             assert run(session, TOTAL, TOTAL, "DELETE FROM t WHERE id = 1", TOTAL) == [(29,)]
-        assert hits(database) == 0
+        assert hits(database) == 1
 
 
 _TABLES = {

@@ -36,12 +36,13 @@ class Watched:
             monkeypatch.setattr(kind, name, self._watching(getattr(kind, name)))
 
     def _watching(self, method):
-        def watched(session, sql, *arguments, **options):
+        def watched(session, request, *arguments, **options):
+            sql = getattr(request, "sql", request)
             self.sent.append((session.node, sql))
             if self.fails(session.node, sql):
                 session.close()
                 raise OperationalError("the connection was lost", sqlstate=self.sqlstate, outcome_known=False)
-            return method(session, sql, *arguments, **options)
+            return method(session, request, *arguments, **options)
 
         return watched
 
@@ -157,12 +158,13 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
 
 
 def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
+    monkeypatch.setattr("duckraft.engine.transactions.commit_holds._BUSY_S", float("inf"))
     monkeypatch.setattr(
-        consistent_snapshots, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__)
+        consistent_snapshots, "time", SimpleNamespace(monotonic=itertools.count(0, 0.25).__next__)
     )
     assert session.execute(SUM).fetchall() == [(4500,)]
     held = [int(sql.split()[-2]) for _, sql in watched.sent if sql.startswith("HOLD") and "COMMITS" in sql]
-    assert held == [1500, 3000, 4000, 0, 0, 0]
+    assert held == [1, 1, 1, 0, 0, 0, 2350, 2350, 2350, 0, 0, 0]
 
 
 def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session, watched) -> None:

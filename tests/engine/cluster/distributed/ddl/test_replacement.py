@@ -68,16 +68,16 @@ def test_a_table_is_replaced_by_its_own_rows_or_stays_whole(both: Both, old: str
 def test_whenever_the_node_dies_there_is_the_old_table_or_the_new(
     both: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    execute, left, seen = GroupSessions.execute, [-1], []
+    submit, left, seen = GroupSessions.submit, [-1], []
 
-    def dying(self: GroupSessions, group: str, sql: str, *more: Any, **named: Any) -> Any:
-        if sql.startswith(('CREATE TABLE "', "INSERT", "DROP", "ALTER")):
+    def dying(self: GroupSessions, group: str, request: Any, *more: Any, **named: Any) -> Any:
+        if request.sql.startswith(('CREATE TABLE "', "INSERT", "DROP", "ALTER")):
             left[0] -= 1
             if left[0] == 0:
                 raise Died
-        return execute(self, group, sql, *more, **named)
+        return submit(self, group, request, *more, **named)
 
-    monkeypatch.setattr(GroupSessions, "execute", dying)
+    monkeypatch.setattr(GroupSessions, "submit", dying)
     for step in count(1):
         if not seen or seen[-1] == NEW:
             both.session.execute(f"CREATE OR REPLACE TABLE t {BOTH} AS SELECT i AS id FROM range(10) r(i)")

@@ -99,15 +99,15 @@ def test_a_query_that_fails_leaves_nothing(both: Both) -> None:
 def test_rows_that_one_group_has_committed_go_when_the_next_fails(
     both: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    execute = GroupSessions.execute
+    submit = GroupSessions.submit
 
-    def failing(self: GroupSessions, group: str, sql: str, *more: Any, **named: Any) -> Any:
-        if group == "west" and sql.startswith("INSERT"):
+    def failing(self: GroupSessions, group: str, request: Any, *more: Any, **named: Any) -> Any:
+        if group == "west" and request.sql.startswith("INSERT"):
             assert not both.home.catalog.grouped
             raise OperationalError("the disk is full", sqlstate="53100")
-        return execute(self, group, sql, *more, **named)
+        return submit(self, group, request, *more, **named)
 
-    monkeypatch.setattr(GroupSessions, "execute", failing)
+    monkeypatch.setattr(GroupSessions, "submit", failing)
     with pytest.raises(Error, match="the disk is full"):
         both.session.execute(f"CREATE TABLE t {BY_ID} AS {ROWS}")
     assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
