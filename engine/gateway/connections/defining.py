@@ -11,14 +11,14 @@ Leaves to others: the way back (`Undo`), and that nobody uses what is not commit
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...catalog.model import REFERENCE_SHARD
-from ...errors import Error, InternalError
+from ...errors import DeadlockError, Error, InternalError
 from ...lazy import dataclass
 from ...storage.operations import Operation
 from ...threads import start_thread
@@ -32,6 +32,7 @@ from .table_locks import DdlScope, Lock, Uses
 if TYPE_CHECKING:
     from .transactions import SessionTransactions
 
+_DEADLOCK_RETRIES = 16
 _TURN: Lock = (DEFINITIONS, Mode.EXCLUSIVE)
 
 
@@ -115,10 +116,23 @@ class Defining:
         own.check_layout()
         return scope
 
-    def acquire(self, transaction: Transaction, wanted: Iterable[Lock]) -> None:
-        """Wait for locks of a `DdlScope`. Raises errors.Error."""
-        for lock in wanted:
-            self._acquire(transaction, lock)
+    def acquire(self, transaction: Transaction, wanted: Sequence[Lock]) -> None:
+        """Wait for locks of a `DdlScope`. Raises errors.Error.
+
+        The fragments of a distributed query lock its tables in any order, which can deadlock with this. Outside a
+        transaction block, DDL has done nothing yet, so it gives its locks back and queues again.
+        """
+        taken, retries = list[Lock](), _DEADLOCK_RETRIES if transaction.implicit else 0
+        while len(taken) < len(wanted):
+            try:
+                self._acquire(transaction, lock := wanted[len(taken)])
+                taken.append(lock)
+            except DeadlockError:
+                if not retries:
+                    raise
+                retries -= 1
+                while taken:
+                    self._transactions.shared.locks.release(transaction.id, *taken.pop())
 
     def wait(self) -> None:
         """Return when the transaction has ended that has changed definitions, if there is one. Raises errors.Error."""

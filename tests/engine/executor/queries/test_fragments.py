@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
 import pyarrow as pa
@@ -18,6 +19,7 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import buffered
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.tasks import complete
+from tests.engine.executor.support import until
 
 COORDINATOR = Client("", "lines", identity="", node="n1")
 TOTAL = Execute('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', hints=Hint.PLANNED | Hint.BOUND)
@@ -67,6 +69,18 @@ def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Dat
     other.execute('DELETE FROM "T ""1"')
     with patch.object(permission, "admit", side_effect=AssertionError):
         assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
+
+
+def test_ddl_gives_way_to_fragments_that_lock_its_tables_in_another_order(database: Database) -> None:
+    database.session().execute("CREATE TABLE a (k INTEGER)")
+    reader = on_snapshot(database)
+    complete(reader.submit([TOTAL])).close()
+    lock = Execute('LOCK TABLE a, "T ""1" IN ACCESS SHARE MODE', hints=Hint.FOR_DDL)
+    with ThreadPoolExecutor() as pool, reader:
+        ddl = pool.submit(complete, database.session(COORDINATOR).submit([lock]))
+        until(lambda: database.gateway.transactions.locks.has_waiters)
+        assert reader.execute("FROM a").fetchall() == []
+    assert ddl.result().tag == "LOCK"
 
 
 def test_a_fragment_sees_the_writes_of_its_transaction(database: Database) -> None:
