@@ -126,9 +126,8 @@ def read_by(context: Context, sql: str) -> Uses:
     if NUMBERED in sql or context.gateway.has_foreign_functions:
         # Neither the argument of that function nor the views of attached databases are known here by name.
         return _union([_named(objects, sql, own), _in_text(context, objects, sql)])
-    if context.request.hints and context.hints_for(sql) & (
-        Hint.BOUND | Hint.MOVED_ROWS
-    ):  # Such a text is too long to be lexed.
+    # The text of a bound plan is too long to be lexed.
+    if context.request.hints and context.hints_for(sql) & (Hint.BOUND | Hint.MOVED_ROWS):
         names = (pair for pair in _QUALIFIED.findall(sql) if pair[0])
         keys = {(_unquoted(schema), _unquoted(name)) for schema, name in names}
         return Uses(keys & objects.tables.keys())
