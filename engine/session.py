@@ -180,12 +180,32 @@ class Session(StatementLifecycle, DeprecatedLookups):
             result = self.try_cached(cached, parameters, arrow)
             if result or (result := complete(self.run_cached(cached, parameters, arrow))):
                 return result
-        given, epoch, was_alone = sql, self.cached_plans.epoch(), not self.in_transaction
+        epoch, shown = self.cached_plans.epoch(), masked(written)
         running = Running(self.context.connections.interrupt, self.context.timeout_s)
-        shown = masked(written)
         self.context.limits.enter(running, waits=True)
-        self._begin(running, shown, parameters)
-        execution = self.context.execution
+        try:  # A concurrent `close` waits for this block, so it finds the result and stops its reader.
+            self._begin(running, shown, parameters)
+            final, result = self._run_cancelable(running, sql, parameters, rows, arrow, is_translated)
+            if is_final and final is sql:
+                self.cached_plans.learn(sql, self.statement, epoch, parameters, result)
+            if result.tag == "PREPARE":
+                prepared_statements.note_source(self.context, written, epoch.catalog)
+            self._track(result, running, final, parameters, written)
+        finally:
+            self.context.limits.leave()
+        return result
+
+    def _run_cancelable(
+        self,
+        running: Running,
+        sql: str,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | None,
+        arrow: WantsArrow | None,
+        is_translated: bool,
+    ) -> tuple[str, Result]:
+        """Translate and run a statement, and return its final text and its result."""
+        execution, was_alone = self.context.execution, not self.in_transaction
         try:
             if self._closed:
                 raise InterfaceError("the session was closed concurrently")
@@ -217,11 +237,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
         finally:
             self.context.wants_arrow = None
             running.leave()
-            self.context.limits.leave()
-        if is_final and sql is given:
-            self.cached_plans.learn(sql, self.statement, epoch, parameters, result)
-        if result.tag == "PREPARE":
-            prepared_statements.note_source(self.context, written, epoch.catalog)
+        return sql, result
+
+    def _track(
+        self, result: Result, running: Running, sql: str, parameters: Parameters, written: str
+    ) -> None:
+        """End a statement whose result is complete, or let a streaming result end it."""
+        execution = self.context.execution
         if not result.streaming:
             execution.rows = max(result.rowcount, result.kept_rows)
             running.end()
@@ -234,7 +256,6 @@ class Session(StatementLifecycle, DeprecatedLookups):
             profiling.watch(self.context, sql, result)
         if result.streaming:
             self._results.add(result)
-        return result
 
     def resume(self) -> None:
         """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""

@@ -255,3 +255,21 @@ def test_closing_a_session_cancels_a_fetch_in_another_thread(database):
         until(lambda: result.running.busy)
         session.close()
         assert isinstance(fetch.exception(), QueryCanceledError | InterfaceError)
+
+
+@pytest.mark.internals
+def test_closing_a_session_waits_for_a_result_that_is_being_returned(database, monkeypatch):
+    session, is_closing = database.session(), threading.Event()
+    add = session._results.add
+    with ThreadPoolExecutor() as pool:
+
+        def close_first(result):
+            pool.submit(session.close).add_done_callback(lambda _: is_closing.set())
+            is_closing.wait()
+            add(result)
+
+        monkeypatch.setattr(session, "cancel", is_closing.set)  # `close` calls it while it waits.
+        monkeypatch.setattr(session._results, "add", close_first)
+        result = session.execute("FROM range(10_000_000)")
+    with pytest.raises(InterfaceError, match="this result is closed"):
+        result.fetchall()
