@@ -37,7 +37,7 @@ _OF_BOUND_PLAN = Hint.BOUND | Hint.MOVED_ROWS
 _QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE moved AS SELECT 1")
 
 _NAME = '(?:"[^"]*")+'
-_PROJECTION = regex(rf"\(SELECT ({_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
+_PROJECTION = regex(rf"\(SELECT (true|{_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
 """Or a string or a name, which may contain the text of one. A bound plan has no other kind of quotes."""
 _UNCHANGED_ROWS = regex(rf'CREATE OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"')
 _BROADCAST_SHARE = 1 / 16

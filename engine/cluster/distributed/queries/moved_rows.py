@@ -231,7 +231,7 @@ def _projection(fragment: Fragment, table: Table) -> str:
     """A table with the columns that a bound fragment mentions, which a group plans faster (`fragments.over_shards`)."""
     text = "".join(piece for piece in fragment.pieces if isinstance(piece, str))
     names = [quote_identifier(column.name) for column in table.columns]
-    return f"(SELECT {', '.join([name for name in names if name in text] or names[:1])} FROM {_name(table)})"
+    return f"(SELECT {', '.join(name for name in names if name in text) or 'true'} FROM {_name(table)})"
 
 
 def _numbered(table: Table, place: int) -> str:
