@@ -31,6 +31,7 @@ from .parser.setting_values import (
 
 REVOCABLE_READS = "duckraft_revocable_reads"
 FAST_PATH = "fast_path"
+VIEW_REWRITE = "view_rewrite"
 ALL_NODES = "all"
 UNNAMED = "none"
 HEARTBEATS_MISSED = 3
@@ -184,6 +185,7 @@ SESSION_SETTINGS = by_name(
         one_of("attached", "streamed", "nodes", "auto"),
         "How queries read the shards",
     ),
+    Setting(VIEW_REWRITE, "on", boolean(), "Whether queries use incremental views that they do not name"),
     Setting("result_cache", "on", boolean(), "Whether this session uses the result cache, if it has a size"),
     Setting(
         "result_cache_size",

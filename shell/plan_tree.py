@@ -66,6 +66,8 @@ def _tree(values: Values) -> Tree:
     tree = Tree(_line((title, f"bold {_COLOURS[tier]}"), (_titled(values), "")), guide_style="dim")
     if "reason" in values:
         tree.add(_labelled("why", values["reason"]))
+    if "incremental_views" in values:
+        tree.add(_labelled("incremental views", ", ".join(values["incremental_views"])))
     if "execution_ms" in values:
         spent = f"{_count(values['rows'], 'row')} in {values['execution_ms']:,.1f} ms"
         tree.add(_labelled("total", f"{spent}, after {values['planning_ms']:,.1f} ms of planning"))

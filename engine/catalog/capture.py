@@ -19,6 +19,7 @@ from ..types import Column
 
 if TYPE_CHECKING:
     from .model import Catalog, Table
+    from .table_options import TableOptions
 
 Key = tuple[str, str]
 
@@ -71,6 +72,15 @@ def streamed_keys(setting: str) -> frozenset[Key]:
 def capture_setting(keys: Iterable[Key]) -> str:
     """The value of `ArchiveSettings.capture` for these tables."""
     return ", ".join(map(written, sorted(keys)))
+
+
+def rollups_of(catalog: Catalog, key: Key) -> dict[Key, TableOptions]:
+    """Return the rollup tables that get the aggregates of a table's expired rows, with their options."""
+    return {
+        name: one
+        for name, one in catalog.options.items()
+        if one.rollup_of and key in streamed_keys(one.rollup_of)
+    }
 
 
 def delta_name(owner: str, key: Key) -> str:

@@ -48,6 +48,7 @@ _SPARSE: dict[type, tuple[str, ...]] = {
     Column: ("declared", "enum"),
     Definition: ("needs", "shown"),
     Sequence: ("identity",),
+    TableOptions: ("keeps_expired", "rollup_of", "rollup_query", "rollup_merge"),
     Table: (
         "foreign_keys",
         "constraint_names",

@@ -214,6 +214,8 @@ def _format_of(catalog: Catalog) -> int:
         return FORMAT_WITH_BARE_SHARDS
     if need_newest_format(catalog.subscriptions) or any(map(catalog.subscription_of, catalog.options)):
         return FORMAT_WITH_BARE_SHARDS
+    if any(one.rollup_of for one in (*catalog.options.values(), *committed_options(catalog).values())):
+        return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
     if catalog.subscriptions:

@@ -9,6 +9,8 @@ from ..lazy import dataclass
 from ..parser.sort_keys import SortKey, sort_key_text
 from ..types import quote_string
 
+TEXT_OPTIONS = ("ttl", "ttl_column", "query", "refresh_interval", "rollup_of", "rollup_query", "rollup_merge")
+
 
 @dataclass(frozen=True, slots=True)
 class TableOptions:
@@ -31,6 +33,13 @@ class TableOptions:
     ttl_zones: tuple[str, ...] = ()
     sort_key: SortKey = ()
     """An incremental view keeps its sort key here, because the tables that store it are replaced."""
+    keeps_expired: bool = False
+    """This marks an incremental view whose rollup tables are dropped with it."""
+    rollup_of: str = ""
+    """A rollup table gets the result of `rollup_query` for the rows that expire in the table of this name."""
+    rollup_query: str = ""
+    rollup_merge: str = ""
+    """This select list combines a rollup table's rows under GROUP BY ALL."""
 
     @property
     def is_incremental(self) -> bool:
@@ -41,10 +50,13 @@ class TableOptions:
     def settings(self) -> dict[str, str]:
         """Those that are not the defaults, by their names in SQL."""
         if self.is_incremental:
-            return {"incremental": "true"} | (
-                {"sorted_by": sort_key_text(self.sort_key)} if self.sort_key else {}
-            )
-        texts = {name: getattr(self, name) for name in ("ttl", "ttl_column", "query", "refresh_interval")}
+            texts = {
+                "incremental": "true",
+                "sorted_by": sort_key_text(self.sort_key),
+                "keep_expired": "true" * self.keeps_expired,
+            }
+        else:
+            texts = {name: getattr(self, name) for name in TEXT_OPTIONS}
         return {name: text for name, text in texts.items() if text} | (
             {} if self.is_populated else {"populated": "false"}
         )

@@ -25,8 +25,8 @@ from ..gateway.services.sessions import Client
 from ..gateway.shards.names import user_table
 from ..threads import close_at_exit, join_canceling, start_thread
 from ..transactions.transactions import DDL_WAIT_S
-from ..types import quote_identifier, quote_string
 from .ddl.table_options import with_server_zone
+from .ttl import expire
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
@@ -181,7 +181,11 @@ class Jobs:
         with closing(gateway.open_session(client)) as session:
             self._session = session
             session.execute("BEGIN")
-            rows = _expire(session, table, zoned, batch_rows) if options.ttl else _refresh(session, table)
+            rows = (
+                expire(gateway, session, table, zoned, batch_rows)
+                if options.ttl
+                else _refresh(session, table)
+            )
             # The statements may have waited for DDL, and then met another table under its name.
             if committed_options(gateway.catalog).get(key) != options:
                 return None
@@ -230,20 +234,3 @@ def _period_s(options: TableOptions) -> float:
 
 def _refresh(session: PrimarySession, table: Table) -> int:
     return session.execute(f"REFRESH MATERIALIZED VIEW {user_table(table)}").rowcount
-
-
-def _expire(session: PrimarySession, table: Table, options: TableOptions, batch_rows: int) -> int:
-    """Delete a batch of the oldest expired rows, and all that are as old as the last of them; how many."""
-    name, column = user_table(table), quote_identifier(options.ttl_column)
-    kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
-    cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
-    if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
-        local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)
-        cutoff = f"CAST(least({local}) AS {kind})"
-    oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {batch_rows}"
-    ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
-    if last is None:
-        return 0
-    return session.execute(
-        f"DELETE FROM {name} WHERE {column} <= CAST({quote_string(last)} AS {kind})"
-    ).rowcount

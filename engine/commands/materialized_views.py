@@ -12,7 +12,7 @@ from contextlib import closing, nullcontext, suppress
 from .. import interruption
 from ..access.roles import RELATION
 from ..catalog.capture import Key
-from ..catalog.model import Table
+from ..catalog.model import Definition, Table
 from ..catalog.table_options import TableOptions, set_clause
 from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
@@ -21,6 +21,7 @@ from ..executor.dml.subtransactions import as_one
 from ..executor.privileges import permission
 from ..executor.remote.read_consistency import catch_up
 from ..executor.uncommitted_ddl import used_names
+from ..gateway.composed import at_position
 from ..gateway.results.result import Result
 from ..gateway.services.sessions import Client
 from ..gateway.shards.names import user_table
@@ -65,8 +66,20 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
                 context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
     elif views and (sort_key := parse_sort_change(parsed.table_sql)) is not None:
         _sort_incremental(context, views[0], sort_key)
+    elif views and parsed.verb == "DROP" and (key := _incremental(context, views[0])):
+        _drop_incremental(context, key, parsed.view_sql)
     elif views or tables:
         context.run(parsed.view_sql if views else parsed.table_sql).close()
+
+
+def _drop_incremental(context: Context, key: Key, sql: str) -> None:
+    """Run the DROP VIEW of an incremental view, and drop its rollup tables with it."""
+    from ..executor.incremental_views.rollups import rollup_tables  # Late: few databases have such views.
+
+    tables = rollup_tables(context.gateway, key)
+    with as_one(context) if tables else nullcontext():
+        for one in (sql, *(f"DROP TABLE {name}" for name in tables)):
+            context.run(one).close()
 
 
 def _sort_incremental(context: Context, name: tuple[str, ...], key: SortKey) -> None:
@@ -107,15 +120,30 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
         )
     with as_one(context):
         context.run(sql).close()
-        context.run(f"ALTER VIEW {target} SET (incremental = true)").close()
+        if parsed.keeps_expired:
+            _keep_expired(context, Definition("VIEW", *gateway.schema_and_name(parsed.names[0]), sql))
+        context.run(
+            f"ALTER VIEW {target} SET (incremental = true{', keep_expired = true' * parsed.keeps_expired})"
+        ).close()
         if parsed.sort_key:
             _sort_incremental(context, parsed.names[0], parsed.sort_key)
     try:
         context.run(f"REFRESH MATERIALIZED VIEW {target}").close()
     except Error:
         with interruption.undisturbed(), suppress(Error):
-            context.run(f"DROP VIEW {target}").close()
+            context.run(f"DROP MATERIALIZED VIEW {target}").close()
         raise
+
+
+def _keep_expired(context: Context, view: Definition) -> None:
+    from ..executor.incremental_views.rollups import statements_to_keep_expired  # Late: few views do.
+
+    catch_up(context)
+    with at_position(None):
+        for sql in list(
+            statements_to_keep_expired(context.gateway, view, context.connections.transactions.deviating())
+        ):
+            context.run(sql).close()
 
 
 def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:

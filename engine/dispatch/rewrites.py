@@ -69,11 +69,12 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)
         if any(one.is_incremental for one in catalog.options.values()):
-            from ..executor.incremental_views.query_rewrite import run_merged
+            from ..executor.incremental_views.query_rewrite import run_on_stored_rows
 
-            if (
-                merged := run_merged(context, statement, lambda one: proceed(context, one, parameters))
-            ) is not None:
+            merged = run_on_stored_rows(
+                context, statement, parameters, lambda one: proceed(context, one, parameters)
+            )
+            if merged is not None:
                 derived_tables.warn_of_stale_tables(context, statement, catalog)
                 return merged
     replaces = statement.verb == "CREATE" and statement.or_replace and statement.object_kind == "TABLE"

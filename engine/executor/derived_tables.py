@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
+from ..catalog.capture import rollups_of
 from ..catalog.uncommitted import committed_options
 from ..errors import Notice, OperationalError, ProgrammingError
 from ..gateway.services.access_control import JOBS
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
 REFRESHING = '"refresh of a materialized view"'
 """The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
+ROLLING_UP = '"rollup of expired rows"'
+"""This alias marks the statements of a TTL that run a user's query, and so must not bypass policies."""
 TTL_JOB = "TTL"
 """This is the address of the client that deletes expired rows. No remote client can choose its address."""
 
@@ -71,12 +74,12 @@ def check_write(context: Context, table: Table, sql: str) -> None:
     check_owns(context, table.key)
 
 
-def check_owns(context: Context, key: tuple[str, str]) -> None:
-    """Before a refresh."""
+def check_owns(context: Context, key: tuple[str, str], kind: str = "materialized view") -> None:
+    """Refuse a client that does not own a relation."""
     control = context.gateway.access
     role = control.restricted_role(context.client)
     if role is not None and not control.rules.owns(role.name, (RELATION, *key)):
-        raise ProgrammingError(f'must be owner of materialized view "{key[1]}"', sqlstate="42501")
+        raise ProgrammingError(f'must be owner of {kind} "{key[1]}"', sqlstate="42501")
 
 
 def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
@@ -93,6 +96,10 @@ def check_statement(context: Context, statement: Statement) -> None:
     if statement.verb in ("CREATE", "ALTER", "DROP") and not statement.is_temporary:
         _check_references(context, statement)
         _check_mirrors(context, statement)
+        if statement.kind is StatementKind.ALTER and statement.alteration.action is Action.RENAME:
+            for key in _keys(context, statement):
+                if rollups := rollups_of(catalog, key):  # Its rows would expire uncounted.
+                    raise rollup_dependency(f'rename table "{key[1]}"', min(rollups))
         if statement.kind is StatementKind.CREATE_TABLE:
             for key in () if context.connections.is_subscriber else _keys(context, statement):
                 _check_replaceable(catalog, key)
@@ -117,6 +124,15 @@ def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog
             context.notices.append(notice)
 
 
+def rollup_dependency(action: str, rollup: tuple[str, str]) -> ProgrammingError:
+    """Return the error for DDL that would break a rollup of expired rows."""
+    return ProgrammingError(
+        f'cannot {action} because rollup table "{rollup[1]}" depends on it',
+        sqlstate="2BP01",
+        hint="Drop its materialized view first. That discards the aggregates of expired rows.",
+    )
+
+
 def _check_references(context: Context, statement: Statement) -> None:
     """A copy or a refresh deletes all rows, which a foreign key would prevent or pass on."""
     for name, position in referenced_tables(statement.text):
@@ -131,10 +147,11 @@ def _check_references(context: Context, statement: Statement) -> None:
 def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
     """The options would apply to rows that they were not meant for."""
     if (options := catalog.options.get(key)) is not None:
+        reason = "has a TTL" if options.ttl else "is a materialized view" if options.query else "is a rollup"
         raise ProgrammingError(
-            f'cannot replace "{key[1]}" because it {"is a materialized view" if options.query else "has a TTL"}',
+            f'cannot replace "{key[1]}" because it {reason}',
             sqlstate="42809",
-            hint="Drop it first." if options.query else f"Run ALTER TABLE {key[1]} RESET (ttl) first.",
+            hint=f"Run ALTER TABLE {key[1]} RESET (ttl) first." if options.ttl else "Drop it first.",
         )
 
 

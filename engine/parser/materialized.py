@@ -2,7 +2,8 @@
 
     CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
         AS query [WITH [NO] DATA]
-    CREATE INCREMENTAL MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [SORTED BY (…)] AS query
+    CREATE INCREMENTAL MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [SORTED BY (…)]
+        [WITH (keep_expired [= boolean])] AS query
     REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]
     ALTER | DROP | COMMENT ON MATERIALIZED VIEW …
 
@@ -39,6 +40,7 @@ class ViewStatement:
     interval: str = ""
     is_incremental: bool = False
     sort_key: SortKey = ()
+    keeps_expired: bool = False
 
 
 def parse_view_statement(text: str) -> ViewStatement:
@@ -63,7 +65,7 @@ def parse_view_statement(text: str) -> ViewStatement:
         listed.append(words.qualified_name())
     if verb != "CREATE":
         return ViewStatement(verb, tuple(listed), table_sql, view_sql, is_conditional)
-    interval = ""
+    interval, keeps_expired = "", False
     sort_key: SortKey = ()
     while not words.take("AS"):
         first = words.index
@@ -79,6 +81,12 @@ def parse_view_statement(text: str) -> ViewStatement:
         elif is_incremental and not sort_key and words.take("SORTED", "BY"):
             parser = ClauseParser(text, words.index)
             sort_key, words.index = parser.sort_key(), parser.index
+            view_sql = _replaced(view_sql, words, first, "")
+        elif is_incremental and words.take("WITH", "(", "KEEP_EXPIRED"):
+            keeps_expired = not words.take("=", "FALSE")
+            if keeps_expired:
+                words.take("=", "TRUE")
+            words.expect(")")
             view_sql = _replaced(view_sql, words, first, "")
         elif words.next is None:
             raise words.error()
@@ -103,6 +111,7 @@ def parse_view_statement(text: str) -> ViewStatement:
         interval,
         is_incremental,
         sort_key,
+        keeps_expired,
     )
 
 

@@ -57,7 +57,7 @@ _OF_ANY = _EXTREMES | {"median", "approx_count_distinct"}
 _QUANTILES = frozenset({"quantile", "quantile_cont", "quantile_disc"})
 """By state; their second argument is a constant."""
 
-_BY_STATE = frozenset(
+BY_STATE = frozenset(
     {
         *(MEANS | _OF_DOUBLES | _OF_ANY | _QUANTILES),
         *("mad", "approx_quantile", "approx_top_k", "sum_no_overflow", "decimal_average"),
@@ -76,7 +76,7 @@ _BY_ROWS = {
 }
 """Why the rows come to the gateway."""
 
-AGGREGATES = frozenset({*BY_VALUE, *_BY_STATE, *_BY_ROWS})
+AGGREGATES = frozenset({*BY_VALUE, *BY_STATE, *_BY_ROWS})
 """All that DuckDB has built in."""
 
 HOLISTIC = _QUANTILES | {"median", "mad"}
@@ -139,7 +139,7 @@ def needs_rows(aggregate: exp.Expr) -> str | None:
     name = function_name(call)
     if name is None or isinstance(call, exp.WithinGroup):
         return f"{call.sql(dialect=DIALECT)} needs all rows in one place"
-    if name not in BY_VALUE and name not in _BY_STATE:
+    if name not in BY_VALUE and name not in BY_STATE:
         return f"{name} {_BY_ROWS.get(name, 'is not known to be mergeable from parts')}"
     if name != "any_value" and aggregate.find(exp.IgnoreNulls):
         return f"{name} with IGNORE NULLS needs all rows in one place"

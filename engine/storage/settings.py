@@ -89,11 +89,22 @@ def in_force(connection: duck.Connection, settings: Settings, before: Settings =
     if settings in (before, without_time(before)):
         yield
         return
-    wanted, found = dict(settings), dict(before)
-    names = [name for name in SETTLED if wanted.get(name) != found.get(name)]
-    _set(connection, [(name, wanted.get(name, SETTLED[name])) for name in names])
+    set_deviating(connection, settings, before)
     yield
-    _set(connection, [(name, found.get(name, SETTLED[name])) for name in names])
+    set_deviating(connection, before, settings)
+
+
+def set_deviating(connection: duck.Connection, settings: Settings, before: Settings) -> None:
+    """Change a connection that deviates from `SETTLED` by `before` so that it deviates by `settings`."""
+    wanted, found = dict(settings), dict(before)
+    _set(
+        connection,
+        [
+            (name, wanted.get(name, one))
+            for name, one in SETTLED.items()
+            if wanted.get(name) != found.get(name)
+        ],
+    )
 
 
 def give_back(connection: duck.Connection, before: Settings) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 import multiprocessing
 import random
 import statistics
@@ -12,21 +13,24 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import click
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, NotSupportedError
 from duckraft.proxy.client import connect_remote
 from tests.cluster.processes import PATIENCE_S
 from tests.engine.executor.incremental_views import model
 
+from . import view_queries
+from .measure import take_turns
 from .mirror import cluster_of, where
 
 READ_RATIO, WRITE_RATIO = 20, 0.7
 _VIEWS_AT_ONCE = 5
-_COUNTED = ("changes", "rollbacks", "compactions", "comparisons")
+_COUNTED = ("changes", "rollbacks", "compactions", "comparisons", "rewrites")
 _UNAVAILABLE = ("08", "40", "55P03", "57P")
 
 
@@ -152,6 +156,52 @@ _ROLLUP = """
     SELECT date_trunc('hour', created) AS hour, count(*) AS events, sum(amount) AS total, avg(amount) AS mean,
         min(amount) AS least, max(amount) AS most FROM {} GROUP BY 1
 """
+_WRITTEN_VIEWS = {
+    "hourly": _ROLLUP.format("events"),
+    "customers": "SELECT created::DATE, approx_count_distinct(customer) FROM events GROUP BY 1",
+    "kinds": "SELECT kind, count(*), sum(amount) FROM events GROUP BY 1 ORDER BY 3 DESC",
+}
+
+
+@views.command()
+@click.option("--rows", default=20_000_000, show_default=True)
+@click.option("--runs", default=3, show_default=True)
+def dashboard(rows, runs):
+    """Time thirty dashboard queries on stored rows and on their tables, after writes to these."""
+    with tempfile.TemporaryDirectory() as folder, Database.open(folder) as database:
+        session, plain, reads, ratios = database.session(), database.session(), dict(view_queries.UNNAMED), []
+        model.rows(plain, *view_queries.TABLES, "SET view_rewrite = off")
+        for first in range(0, rows, 5_000_000):
+            session.execute(
+                view_queries.EVENTS.format(rows=rows, first=first, last=min(rows, first + 5_000_000))
+            )
+        session.execute("CHECKPOINT")
+        for name, sql in view_queries.VIEWS.items():
+            try:
+                model.create(session, name, sql)
+                reads[name] = f"FROM {name}"
+            except NotSupportedError as error:
+                click.echo(f"{name}: {error.message}")
+        session.execute(view_queries.EVENTS.format(rows=rows, first=rows, last=rows + 1000))
+        click.echo(f"{'':>16} {'stored':>9} {'query':>9}  ratio")
+        for name, read in reads.items():
+            sql = (
+                f"WITH hourly AS ({view_queries.VIEWS['hourly']}) FROM ({view_queries.VIEWS.get(name, read)})"
+            )
+            sides = {"stored": partial(model.rows, session, read), "query": partial(model.rows, plain, sql)}
+            _check_close(*(side() for side in sides.values()), 0.02 if "approx_quantile" in sql else 1e-9)
+            read_s, query_s = map(statistics.median, take_turns(sides, runs).values())
+            ratios += [query_s / read_s] * model.is_stored(session, f"({read})")
+            click.echo(f"{name:>16} {read_s * 1e3:6.0f} ms {query_s * 1e3:6.0f} ms {query_s / read_s:6.1f}")
+        click.echo(
+            f"{len(ratios)} of {len(view_queries.VIEWS | view_queries.UNNAMED)} use stored rows, all equal to their"
+            f" queries; ratio {min(ratios):.1f} to {max(ratios):.0f}, median {statistics.median(ratios):.1f}"
+        )
+
+
+def _check_close(found, wanted, tolerance):
+    for rows in zip(sorted(found, key=str), sorted(wanted, key=str), strict=True):
+        assert all(a == b or math.isclose(a, b, rel_tol=tolerance) for a, b in zip(*rows, strict=True)), rows
 
 
 @views.command()
@@ -164,7 +214,7 @@ def rollup(rows, seconds):
         session.execute(f"CREATE TABLE events {_EVENTS}")
         for first in range(0, rows, 5_000_000):
             session.execute(f"INSERT INTO events {_ROWS.format(first, min(rows, first + 5_000_000))}")
-        session.execute("CHECKPOINT")
+        model.rows(session, "CHECKPOINT", "SET view_rewrite = off")
         built_s = _timed(
             session, f"CREATE INCREMENTAL MATERIALIZED VIEW hourly AS {_ROLLUP.format('events')}"
         )
@@ -235,7 +285,7 @@ def _writing(database, first, clients=2, each=10):
 @views.command()
 @click.option("--runs", default=7, show_default=True)
 def writes(runs):
-    """Point writes and loads in turn: with the rollup, beside it, and in a database without views."""
+    """Point writes and loads in turn: with three views, beside them, and in a database without views."""
     with (
         tempfile.TemporaryDirectory() as folder,
         Database.open(Path(folder, "plain")) as plain,
@@ -245,7 +295,8 @@ def writes(runs):
         for session, table in sides:
             session.execute(f"CREATE TABLE {table} {_EVENTS}")
             session.execute(f"INSERT INTO {table} {_ROWS.format(0, 1_000_000)}")
-        viewed.session().execute(f"CREATE INCREMENTAL MATERIALIZED VIEW hourly AS {_ROLLUP.format('events')}")
+        for name, sql in _WRITTEN_VIEWS.items():
+            model.create(viewed.session(), name, sql)
 
         def points(session, table, first):
             for key in range(first, first + 5000):
@@ -263,11 +314,13 @@ def writes(runs):
                     work(session, table, first)
                     side.append(count / (time.monotonic() - began_s))
                     if session is sides[1][0]:  # Else the next side would pay for it.
-                        compacted_s = _timed(session, "REFRESH MATERIALIZED VIEW hourly")
+                        compacted_s = sum(
+                            _timed(session, f"REFRESH MATERIALIZED VIEW {one}") for one in _WRITTEN_VIEWS
+                        )
                 first += count
             alone, with_view, beside = map(statistics.median, rates)
             click.echo(
-                f"{name}: {alone:.0f} rows/s without a view; with the rollup {with_view / alone:.2f} of that"
+                f"{name}: {alone:.0f} rows/s without a view; with three {with_view / alone:.2f} of that"
                 f" (goal {WRITE_RATIO}), on another table {beside / alone:.2f};"
                 f" compacting {count} rows takes {compacted_s:.2f} s"
             )

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from ...catalog import capture
 from ...parser.text_cache import by_text
 from ...storage import duck
 from . import shards
@@ -49,7 +50,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     if not names:
         return
     asks_shards = any(name not in _lists() for name in names)
-    _fill_named(gateway, names, asks_shards=asks_shards)
+    _fill_named(gateway, names, asks_shards=asks_shards, with_states=capture.SCHEMA in text.lower())
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
@@ -57,7 +58,7 @@ def fill_list(gateway: Gateway, name: str) -> None:
     _fill_named(gateway, [name], asks_shards=False)
 
 
-def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> None:
+def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_states: bool = False) -> None:
     remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
     fetched = _listed(gateway, remote)
     with (
@@ -65,7 +66,9 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> Non
         gateway.estimating() if asks_shards else gateway.asking(about_rows=False) as connection,
     ):
         of_shards = (
-            shards.contents(gateway, connection, shards.OF_SHARDS if "" in names else names)
+            shards.contents(
+                gateway, connection, shards.OF_SHARDS if "" in names else names, with_states=with_states
+            )
             if asks_shards
             else ()
         )

@@ -43,8 +43,10 @@ def _definitions(gateway: Gateway) -> list[Row]:
 
 
 def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
-    """They come last, since a materialized view takes no rows."""
-    for key, options in sorted(gateway.catalog.options.items()):
+    """They come last, since a materialized view takes no rows. A view's follow those of its rollup tables."""
+    for key, options in sorted(
+        gateway.catalog.options.items(), key=lambda one: (one[1].keeps_expired, one[0])
+    ):
         if (table := gateway.catalog.listed_table(*key)) is not None:
             sql = f"ALTER TABLE {user_table(table)} {set_clause(options.settings)};"
             yield Definition("options", table.schema, table.name, sql), sql

@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
+from ...catalog.capture import SCHEMA
 from ...catalog.colocation import colocation_key
 from ...catalog.model import Table
 from ...errors import Error
@@ -100,8 +101,13 @@ _NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_KNOWN} WHERE false"
 _T = TypeVar("_T")
 
 
-def contents(gateway: Gateway, connection: duck.Connection, names: Collection[str]) -> list[Content]:
-    """Return the current rows of those tables that are named, and renew the view if it is named and outdated."""
+def contents(
+    gateway: Gateway, connection: duck.Connection, names: Collection[str], *, with_states: bool
+) -> list[Content]:
+    """Return the current rows of those tables that are named, and renew the view if it is named and outdated.
+
+    `duckraft.tables` lists the state and delta tables of incremental views only `with_states`.
+    """
     if "statistics" in names:
         of_one_catalog(gateway, lambda: _show_statistics(gateway, connection))
     rows = of_one_catalog(gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables()))
@@ -116,6 +122,7 @@ def contents(gateway: Gateway, connection: duck.Connection, names: Collection[st
         in_groups = shard_rows_over_groups(gateway, grouped)
         rows = sorted(rows + in_groups, key=_name)
         tables = sorted(tables + table_rows_over_groups(gateway, grouped, in_groups), key=_name)
+    tables = [row for row in tables if with_states or row[0] != SCHEMA]
     filled = ((_TABLES, tables), (_SHARDS, rows))
     return [(table.definition, table.name, found) for table, found in filled if table.name in names]
 

@@ -11,24 +11,28 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from ...catalog.capture import rollups_of, streamed_keys
 from ...catalog.model import Catalog, Definition, Table
 from ...catalog.subscriptions import ORIGINS
-from ...catalog.table_options import TableOptions
+from ...catalog.table_options import TEXT_OPTIONS, TableOptions
 from ...errors import DataError, ProgrammingError
 from ...executor.context import Context
+from ...executor.derived_tables import check_owns, rollup_dependency
 from ...executor.privileges import permission
 from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
+from ...gateway.shards.names import user_table
 from ...gateway.table_format import check_upgraded
 from ...parser.alter import Action, Alteration
 from ...parser.classify import StatementKind
 from ...parser.clauses import parse_sort_key
+from ...parser.mentions import identifiers
 from ...parser.statement import Statement
 from ...parser.words import Words
 from ...storage import duck
 from .sort_keys import check_view_sort_key
 
-_NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
+_NAMES = (*TEXT_OPTIONS, "populated")
 
 
 def set_options(context: Context, table: Table, alteration: Alteration) -> None:
@@ -57,14 +61,32 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
     if changes.get("query"):
         check_is_query(options.query)
         permission.check(context, Statement(options.query))
+    if options.rollup_of:
+        _check_rollup(context, table, options)
     _publish(gateway, table.key, options)
+
+
+def _check_rollup(context: Context, table: Table, options: TableOptions) -> None:
+    """Refuse a rollup unless the client owns the expiring table, whose job will run its query and may fail by it."""
+    check_upgraded(context.gateway, "create", "rollup tables")
+    with at_position(None):
+        keys = streamed_keys(options.rollup_of)
+        if len(keys) != 1 or table.key in keys or context.gateway.catalog.listed_table(*min(keys)) is None:
+            raise ProgrammingError("rollup_of must name another table", sqlstate="22023")
+        check_owns(context, min(keys), "table")
+        for sql in (
+            options.rollup_query,
+            f"SELECT {options.rollup_merge}\nFROM {user_table(table)} GROUP BY ALL",
+        ):
+            check_is_query(sql)
+            permission.check(context, Statement(sql))
 
 
 def set_view_options(context: Context, view: Definition, alteration: Alteration) -> None:
     """Run `ALTER VIEW … SET (incremental = true, sorted_by = '…')`, or its RESET."""
     gateway, options = context.gateway, TableOptions()
     before = gateway.catalog.options.get(view.key[1:], options)
-    changes = _parse(alteration, ("incremental", "sorted_by"))
+    changes = _parse(alteration, ("incremental", "sorted_by", "keep_expired"))
     settings = before.settings | changes
     if _boolean("incremental", settings.get("incremental") or "false"):
         from ...executor.incremental_views.analysis import (
@@ -75,13 +97,21 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
         permission.check(context, Statement(query_of(view)))
         with at_position(None):
             sort_key = parse_sort_key(settings.get("sorted_by", ""))
-        check_view_sort_key(gateway, analyze(gateway, view), sort_key)
-        deviating = json.dumps(context.connections.transactions.deviating())
+        deviating = context.connections.transactions.deviating()
+        definition = analyze(gateway, view, deviating)
+        check_view_sort_key(gateway, definition, sort_key)
+        keeps_expired = _boolean("keep_expired", settings.get("keep_expired") or "false")
+        if keeps_expired and not any(
+            one.rollup_of and key[1] in identifiers(view.sql) for key, one in gateway.catalog.options.items()
+        ):
+            raise ProgrammingError("keep_expired can be set only when a view is created", sqlstate="22023")
         options = TableOptions(
-            built_with=deviating if "incremental" in changes else before.built_with, sort_key=sort_key
+            built_with=json.dumps(deviating) if "incremental" in changes else before.built_with,
+            sort_key=sort_key,
+            keeps_expired=keeps_expired,
         )
-    elif changes.get("sorted_by"):
-        raise ProgrammingError("sorted_by applies only to incremental materialized views", sqlstate="22023")
+    elif names := [name for name in changes if changes[name] and name != "incremental"]:
+        raise ProgrammingError(f"{names[0]} applies only to incremental materialized views", sqlstate="22023")
     _publish(gateway, view.key[1:], options)
 
 
@@ -126,7 +156,10 @@ def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
 
 
 def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) -> None:
-    """Refuse to drop, rename or retype the column by which rows expire."""
+    """Refuse to drop, rename or retype the column by which rows expire, or one that their rollups use."""
+    for key, rollup in rollups_of(catalog, table.key).items():
+        if changed and changed.lower() in identifiers(rollup.rollup_query):
+            raise rollup_dependency(f'change column "{changed}"', key)
     options = catalog.options.get(table.key)
     if options is not None and changed and options.ttl_column.lower() == changed.lower():
         raise ProgrammingError(
@@ -160,6 +193,8 @@ def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
 def _check_combination(catalog: Catalog, table: Table, options: TableOptions) -> None:
     if bool(options.ttl) != bool(options.ttl_column):
         problem = "ttl and ttl_column must be set together"
+    elif not bool(options.rollup_of) == bool(options.rollup_query) == bool(options.rollup_merge):
+        problem = "rollup_of, rollup_query and rollup_merge must be set together"
     elif not options.query and (options.refresh_interval or not options.is_populated):
         problem = "refresh_interval and populated apply only to materialized views"
     elif options.query and options.ttl:

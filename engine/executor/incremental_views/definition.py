@@ -1,11 +1,13 @@
-"""The query of an incremental view, in parts: rows, grouping keys, aggregates, and what is computed from them."""
+"""These classes describe an incremental view: its cores, and the query that reads them."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+import uuid
+from collections.abc import Mapping, Sequence
+from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
+from ...catalog.capture import digest
 from ...lazy import dataclass
 from ...parser.sort_keys import SortColumn, SortKey, usable_prefix
 from ...types import Column
@@ -13,85 +15,141 @@ from ...types import Column
 if TYPE_CHECKING:
     from ...catalog.model import Table
 
+_SLOT_PREFIX = f"core_{uuid.uuid4().hex}_"
+"""No user can write this, and so reach a core without the privilege to."""
+
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A table in the FROM clause. columns: those that the view uses of it, here or elsewhere."""
+    """A source is a table that a core joins by a condition. `columns` are all that the core uses of that table."""
 
-    table: Table
+    table: Table = field(repr=False)
+    name: str
+    alias: str
     columns: tuple[Column, ...]
+    condition: str
+    is_left_joined: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """function: `count`, `sum`, `min` or `max`. argument: its column of the rows. type: of its result.
+    """This is a stored partial aggregate, whose `function` is `count`, `sum`, `min`, `max` or `state`.
 
-    is_bound: it only has to lie beyond all values of its group, so a removed row does not matter.
+    It ignores the rows in which the input `argument` is NULL. A state is the exported state of `call`, cast to a plain
+    `type`; the two texts of `restore` around such a value make it a state again.
     """
 
     function: str
     argument: str
     type: str
     is_bound: bool = False
+    """A bound only has to lie beyond all values of its group, so a removed row does not matter."""
+    call: str = ""
+    restore: tuple[str, str] = ("", "")
 
     @property
     def is_invertible(self) -> bool:
-        """Whether a row can be taken out again. A sum of floating-point numbers would keep the rounding errors."""
+        """This says whether a row can be taken out again. A floating-point sum would keep the rounding errors."""
         return self.is_bound or self.function == "count" or (self.function == "sum" and self.type != "DOUBLE")
+
+    def merged(self, column: str) -> str:
+        """Return the aggregate call that combines stored values."""
+        if self.function == "state":
+            return f"combine_aggr({column.join(self.restore)})"
+        return f"{'sum' if self.function == 'count' else self.function}({column})"
+
+
+@dataclass(frozen=True, slots=True)
+class Input:
+    """An input is an expression of the joined rows. Its `signature` identifies it in other queries."""
+
+    name: str
+    type: str
+    sql: str
+    signature: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Core:
+    """A core is the stored part of a SELECT. Its `repr` has all that determines its rows, given those of its tables.
+
+    Its rows have the keys `k0`, …, a `part`, the values `v0`, …, a row count `n`, and the aggregates `s0`, …. Part 0
+    has one row for each group, with the aggregates. Part i has one for each group and each combination of
+    `value_sets[i - 1]`, for aggregates that need every value. A core that is not grouped has all its columns as keys.
+    """
+
+    sources: tuple[Source, ...]
+    condition: str
+    keys: tuple[Input, ...]
+    arguments: tuple[Input, ...]
+    aggregates: tuple[Aggregate, ...]
+    value_sets: tuple[tuple[Input, ...], ...]
+    is_grouped: bool
+    is_zoned: bool
+    """This says whether the time zone may change its rows."""
+    join_signature: frozenset[object] = field(repr=False)
+    condition_signatures: frozenset[str] = field(repr=False)
+
+    @property
+    def slot(self) -> str:
+        """This name stands for its rows in a query."""
+        return _SLOT_PREFIX + digest(self)
+
+    @property
+    def values(self) -> list[Input]:
+        """These are the inputs of all value sets."""
+        return [one for value_set in self.value_sets for one in value_set]
+
+    @property
+    def identity(self) -> list[Column]:
+        """These columns tell its rows apart."""
+        keys, values = ([Column(one.name, one.type) for one in inputs] for inputs in (self.keys, self.values))
+        return [*keys, Column("part", "INTEGER"), *values]
+
+    @property
+    def columns(self) -> list[Column]:
+        """These are all columns of its rows."""
+        aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.aggregates))
+        return [*self.identity, Column("n", "BIGINT"), *aggregates]
+
+    @property
+    def may_be_dirty(self) -> bool:
+        """This says whether a group may have to be computed from the tables again."""
+        return not all(one.is_invertible for one in self.aggregates)
+
+    @property
+    def has_states(self) -> bool:
+        """This says whether it stores aggregate states, whose layout depends on DuckDB's version."""
+        return any(one.function == "state" for one in self.aggregates)
 
 
 @dataclass(frozen=True, slots=True)
 class ViewDefinition:
-    """rows: a query for the keys, the arguments and the product of the `weight`s, cut where each source belongs.
+    """This is a query whose `sql` reads the slots of its cores. `names` are those of `Inliner.names`."""
 
-    keys: `k0`, …; all columns, if the view is not grouped. arguments: `a0`, …. outputs, having: expressions of the keys
-    and of the aggregates, which are `s0`, …. is_total: it has one row, even if its tables have none.
-    """
-
-    sources: tuple[Source, ...]
-    rows: tuple[str, ...]
-    keys: tuple[Column, ...]
-    arguments: tuple[str, ...]
-    aggregates: tuple[Aggregate, ...]
-    outputs: tuple[str, ...]
-    having: str
+    sql: str
+    cores: tuple[Core, ...]
     columns: tuple[Column, ...]
-    is_grouped: bool
-    is_total: bool
-    is_distinct: bool
-    is_zoned: bool
-
-    def rows_of(self, relations: Sequence[str]) -> str:
-        """`rows` with these in the places of the sources."""
-        return filled(self.rows, relations)
-
-    @property
-    def key_names(self) -> dict[str, str]:
-        """Maps the folded name of each column that shows a key unchanged to the name of that key."""
-        keys = {one.name for one in self.keys}
-        return {
-            one.name.lower(): sql for one, sql in zip(self.columns, self.outputs, strict=True) if sql in keys
-        }
+    names: frozenset[str]
+    key_names: Mapping[str, str]
+    """This maps the folded name of each column that shows a key of the first core unchanged to that key."""
 
     def state_sort_key(self, key: SortKey) -> SortKey:
-        """Translate the view's sort key for its state table, as far as DDL has left its columns usable."""
+        """Translate the view's sort key for its first core, as far as DDL has left its columns usable."""
         stored: dict[str, SortColumn] = {}
         for one in key:
             name = self.key_names.get(one.name.lower(), "")
             stored.setdefault(name, replace(one, name=name))  # Two columns may show the same key.
-        return usable_prefix(tuple(stored.values()), self.keys)
-
-    @property
-    def may_be_dirty(self) -> bool:
-        """Whether a group may have to be computed from the tables again."""
-        return not all(one.is_invertible for one in self.aggregates)
+        return usable_prefix(tuple(stored.values()), self.cores[0].identity)
 
 
-def weight(number: int) -> str:
-    """The column that stands after those of a source."""
-    return f"view weight {number}"
+def filled(sql: str, queries: Mapping[str, str]) -> str:
+    """Put a query into the place of each slot."""
+    for slot, query in queries.items():
+        sql = sql.replace(slot, f"({query})")
+    return sql
 
 
-def filled(pieces: Sequence[str], relations: Sequence[str]) -> str:
-    """A query that was cut where its sources belong, with these in their places."""
-    return "".join(piece + relation for piece, relation in zip(pieces, [*relations, ""], strict=True))
+def null_row(columns: Sequence[Column]) -> str:
+    """Return a query with these columns, for binding."""
+    return f"SELECT {', '.join(f'CAST(NULL AS {one.type}) AS {one.name}' for one in columns)}"

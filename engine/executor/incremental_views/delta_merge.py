@@ -1,217 +1,228 @@
-"""The SQL that combines the state of an incremental view with its deltas.
-
-A state has one row for each group: `id`, the keys, the number of rows `n`, and the aggregates. A view without GROUP BY
-is grouped by all its columns.
+"""This module writes the SQL that combines the state of a core with its deltas.
 
 Deltas are rows of tables, so joins happen here. With T' for a table now, and T = T' - Δ for what the state has of it:
 
-    A' ⋈ B' - A ⋈ B  =  ΔA ⋈ B  +  A' ⋈ ΔB
+    A' ⋈ B' - A ⋈ B  =  ΔA ⋈ B'  +  A ⋈ ΔB
+    A' ⟕ B' - A ⟕ B  =  ΔA ⟕ B'  +  (A ⋉ ΔB) ⟕ B'  -  (A ⋉ ΔB) ⟕ B
 
 That holds in any snapshot, however writers of A and B interleave. Counts and exact sums add up. A group that may have
-lost its minimum, its maximum or a term of a floating-point sum is *dirty*, and is computed from the tables again.
+lost its minimum, its maximum, or a row of another aggregate is *dirty*, and is computed from the tables again.
+
+Equal keys count as the same, such as 30 days and a month. Telling them apart would leave rows behind, because DuckDB
+may skip an UPDATE to an equal value, but not on replay.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...catalog.capture import DELTA_COLUMNS, Key
-from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...types import Column, quote_identifier
-from .definition import Aggregate, Source, ViewDefinition, weight
+from .definition import Aggregate, Core, Input, Source
+from .syntax import all_of
 
-DELTA_ID, _DELTA_WEIGHT = (quote_identifier(one.name) for one in DELTA_COLUMNS)
-_CHANGES, _MERGED = '"view changes"', '"view groups"'
+DELTA_ID, _WEIGHT = (quote_identifier(one.name) for one in DELTA_COLUMNS)
+_ROWS, _CHANGES, _MERGED = '"changed rows"', '"changed groups"', '"merged groups"'
+_NO_ID = "CAST(NULL AS BIGINT) AS id"
+
+
+def computed(core: Core) -> str:
+    """Return a query that computes the rows of a core from its tables."""
+    rows = f"({_joined(core, [one.name for one in core.sources])})"
+    return " UNION ALL ".join(_grouped(core, rows, part) for part in range(len(core.value_sets) + 1))
+
+
+def merging_list(core: Core) -> str:
+    """Return the select list that combines the rows of a core with the same identity."""
+    aggregates = (
+        f"CAST({one.merged(f's{at}')} AS {one.type}) AS s{at}" for at, one in enumerate(core.aggregates)
+    )
+    return ", ".join([_names(core.identity), "CAST(sum(n) AS BIGINT) AS n", *aggregates])
 
 
 @dataclass(frozen=True, slots=True)
-class Merging:
-    """state, deltas: the full names of a view's tables, the latter by the key of their source.
+class DeltaMerge:
+    """This writes the queries for one core, given the full names of its state and of the deltas of each table.
 
-    is_netted: deltas that cancel out are dropped first, so that no expression fails for a row that has come and gone.
+    With `is_netted`, deltas that cancel out are dropped first, so no expression fails for a row that has come and gone.
     """
 
-    view: ViewDefinition
+    core: Core
     state: str
     deltas: Mapping[Key, str]
     is_netted: bool = False
 
-    @property
-    def state_columns(self) -> list[Column]:
-        """Those after `id`."""
-        aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.view.aggregates))
-        return [*self.view.keys, Column("n", "BIGINT"), *aggregates]
-
     def read(self, *, is_guarded: bool) -> str:
-        """A query for the rows of the view. is_guarded: it fails, before its first row, if a group is dirty."""
-        view = self.view
-        if not view.is_grouped:
-            rows = self._ungrouped()
-        elif is_guarded and view.may_be_dirty:
-            rows = self._unless_dirty()
-        else:
-            rows = self._current(self._changes(), self.state, "n > 0")
-        rows = f"({rows}) AS merged"
-        if view.is_total:
-            rows = f"(SELECT 1) AS one LEFT JOIN {rows} ON true"
-        outputs = ", ".join(
-            f"CAST({sql} AS {one.type}) AS {quote_identifier(one.name)}"
-            for sql, one in zip(view.outputs, view.columns, strict=True)
+        """Return a query for the current rows. A guarded one fails for a dirty group instead of computing it."""
+        core, columns = self.core, _names(self.core.columns)
+        if core.is_grouped and not core.value_sets:
+            current = self._current(self._changes(), self.state, is_guarded=is_guarded)
+            return f"SELECT {columns} FROM ({current}) WHERE n > 0"
+        # This state may be as large as a table, so only its changed rows are grouped again.
+        changed = self._current(f"FROM {_CHANGES}", self._probed("SEMI"), is_guarded=is_guarded)
+        return self._with_changes(
+            f"SELECT {columns} FROM ({changed}) WHERE n > 0 UNION ALL SELECT {columns} FROM {self._probed('ANTI')}"
         )
-        return f"SELECT {'DISTINCT ' * view.is_distinct}{outputs} FROM {rows} WHERE {view.having or 'true'}"
 
     def compacted(self) -> str:
-        """A query for the groups that have deltas. `id` names the rows of state and deltas that it has used."""
-        state = f"(SELECT old.* FROM {self.state} AS old SEMI JOIN {_CHANGES} AS new ON {self._same('old', 'new')})"
-        groups = self._current(f"FROM {_CHANGES}", state, "true")
-        return self._with_delta_ids(f"WITH {_CHANGES} AS MATERIALIZED ({self._changes()}) FROM ({groups})")
+        """Return a query for the rows that have deltas. Its `id` names the rows of state and deltas that it has
+        used."""
+        changed = self._current(f"FROM {_CHANGES}", self._probed("SEMI"), is_guarded=False)
+        return self._with_delta_ids(self._with_changes(f"FROM ({changed})"))
 
     def recomputed(self) -> str:
-        """As `compacted`, for all groups, without a look at the state."""
-        return self._with_delta_ids(
-            f"SELECT {self._listed} FROM ({self._regrouped(self._as_state(self._rows()))})"
-        )
-
-    @property
-    def _listed(self) -> str:
-        return ", ".join(["id", *(one.name for one in self.state_columns)])
-
-    @property
-    def _keys(self) -> str:
-        return ", ".join(one.name for one in self.view.keys)
+        """Return a query like `compacted` for all rows, which does not read the state."""
+        return self._with_delta_ids(f"SELECT {_NO_ID}, * FROM ({computed(self.core)})")
 
     def _with_delta_ids(self, groups: str) -> str:
-        nulls = ", ".join(["NULL"] * len(self.state_columns))
         ids = " UNION ALL ".join(f"SELECT {DELTA_ID} AS id FROM {name}" for name in self.deltas.values())
-        return f"FROM ({groups}) UNION ALL SELECT id, {nulls} FROM (SELECT DISTINCT id FROM ({ids}))"
+        nulls = ", NULL" * len(self.core.columns)
+        return f"FROM ({groups}) UNION ALL SELECT id{nulls} FROM (SELECT DISTINCT id FROM ({ids}))"
 
-    # Weighted rows: the keys, the arguments and `w`
+    def _with_changes(self, query: str) -> str:
+        return f"WITH {_CHANGES} AS MATERIALIZED ({self._changes()}) FROM ({query})"
 
-    def _rows(self, changed: int | None = None) -> str:
-        """Those of the tables now, or one term of their change. changed: the source whose deltas it has."""
-        view, relations = self.view, []
-        for at, source in enumerate(view.sources):
-            columns = "".join(f"{quote_identifier(one.name)}, " for one in source.columns)
-            name, delta = quote_identifier(weight(at)), self._delta(source)
-            relation = f"SELECT {columns}CAST(1 AS BIGINT) AS {name} FROM {user_table(source.table)}"
-            if at == changed:
-                relation = f"SELECT {columns}{_DELTA_WEIGHT} AS {name} FROM {delta}"
-            elif changed is not None and at > changed:
-                relation += f" UNION ALL SELECT {columns}-{_DELTA_WEIGHT} FROM {delta}"
-            relations.append(f"({relation})")
-        return f"SELECT * FROM ({view.rows_of(relations)}) AS weighted({', '.join([self._keys, *view.arguments, 'w'])})"
+    def _probed(self, join: str) -> str:
+        return f"(SELECT old.* FROM {self.state} AS old {join} JOIN {_CHANGES} AS new ON {_same(self.core.identity)})"
+
+    def _changes(self) -> str:
+        """Return a query for what the deltas add to each row, and what they take from aggregates that cannot undo."""
+        core = self.core
+        rows = " UNION ALL ".join(term for at in range(len(core.sources)) for term in self._terms(at))
+        if core.has_states:  # A state takes no weights.
+            rows = f"SELECT * REPLACE (sign(w) AS w), unnest(range(abs(w))) AS copy FROM ({rows})"
+        if not core.value_sets:
+            return _grouped(core, f"({rows})", 0, is_weighted=True)
+        parts = (_grouped(core, _ROWS, part, is_weighted=True) for part in range(len(core.value_sets) + 1))
+        return f"WITH {_ROWS} AS MATERIALIZED ({rows}) FROM ({' UNION ALL '.join(parts)})"
+
+    def _terms(self, changed: int) -> Iterator[str]:
+        """Yield queries for the weighted rows that the deltas of one source cause."""
+        core, source = self.core, self.core.sources[changed]
+        earlier = [self._before_deltas(one) for one in core.sources[:changed]]
+        later, delta = [one.name for one in core.sources[changed + 1 :]], self._delta(source)
+        weights = [f"coalesce({one.alias}.{_WEIGHT}, 1)" for one in core.sources[: changed + 1]]
+        if not source.is_left_joined:
+            yield _joined(core, [*earlier, delta, *later], weights)
+            return
+        yield _joined(core, [*earlier, source.name, *later], weights[:-1], (source, delta))
+        yield _joined(
+            core, [*earlier, self._before_deltas(source), *later], ["-1", *weights], (source, delta)
+        )
 
     def _delta(self, source: Source) -> str:
         name = self.deltas[source.table.key]
-        if not self.is_netted or not source.columns:
-            return name
-        keys = [(quote_identifier(one.name), one.type) for one in source.columns]
-        total = f"CAST(sum({_DELTA_WEIGHT}) AS BIGINT)"
-        # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
-        values = "".join(f"CASE WHEN {total} <> 0 THEN deltas.{key} END AS {key}, " for key, _ in keys)
-        texts = [f"CAST(deltas.{key} AS VARCHAR)" for key, kind in keys if "INTERVAL" in kind]
-        grouping = ", ".join([*(f"deltas.{key}" for key, _ in keys), *texts])
-        netted = f"SELECT {values}{total} AS {_DELTA_WEIGHT} FROM {name} AS deltas GROUP BY {grouping}"
-        return f"(FROM ({netted}) WHERE {_DELTA_WEIGHT} <> 0)"
+        return _netted(source, name) if self.is_netted else name
 
-    def _changes(self) -> str:
-        return " UNION ALL ".join(self._rows(at) for at in range(len(self.view.sources)))
+    def _before_deltas(self, source: Source) -> str:
+        """Return the weighted rows that a table had. A LEFT JOIN must not find a match in rows that cancel out."""
+        columns = "".join(f"{quote_identifier(one.name)}, " for one in source.columns)
+        rows = (
+            f"(SELECT {columns}CAST(1 AS BIGINT) AS {_WEIGHT} FROM {source.name}"
+            f" UNION ALL SELECT {columns}-{_WEIGHT} FROM {self._delta(source)})"
+        )
+        return _netted(source, rows) if source.is_left_joined else rows
 
-    # Groups
-
-    def _current(self, changes: str, state: str, condition: str) -> str:
-        """The groups of a state after some changes. condition: on those that are wanted."""
-        merged = self._merged(changes, state)
-        if not self.view.may_be_dirty:
-            return f"SELECT {self._listed} FROM ({merged}) WHERE {condition}"
-        dirty = f"(FROM {_MERGED} WHERE is_dirty)"
-        rows = f"SELECT new.* FROM ({self._rows()}) AS new SEMI JOIN {dirty} AS old ON {self._same('old', 'new')}"
-        if bounds := [(at, one.argument) for at, one in enumerate(self.view.aggregates) if one.is_bound]:
+    def _current(self, changes: str, state: str, *, is_guarded: bool) -> str:
+        """Return a query for a state after changes, with `id`. Rows that no longer count have no positive `n`."""
+        core, merged, columns = self.core, self._merged(changes, state), _names(self.core.columns)
+        if not core.may_be_dirty:
+            return merged
+        if is_guarded:  # The guard is in the values, so a query that needs none of a dirty group is spared.
+            guard = "CASE WHEN is_dirty THEN error('a group is dirty') ELSE"
+            guarded = ", ".join(f"{guard} s{at} END AS s{at}" for at, _ in _losing(core))
+            return f"SELECT * REPLACE ({guarded}) FROM ({merged})"
+        dirty, rows = f"(FROM {_MERGED} WHERE is_dirty)", _joined(core, [one.name for one in core.sources])
+        rows = f"SELECT new.* FROM ({rows}) AS new SEMI JOIN {dirty} AS old ON {_same(core.keys)}"
+        if bounds := [(at, one.argument) for at, one in enumerate(core.aggregates) if one.is_bound]:
             (low, time), (high, _) = bounds
             within = f"new.{time} >= old.s{low} AND new.{time} <= old.s{high}"
             rows = f"{rows} AND {within} UNION ALL {rows} WHERE new.{time} IS NULL"
-        parts = [
-            f"SELECT {self._listed} FROM {_MERGED} WHERE NOT is_dirty AND {condition}",
-            f"SELECT {self._listed} FROM ({self._regrouped(self._as_state(rows))})",
-        ]
-        if condition == "true":  # Their old rows are used, too.
-            parts.append(f"SELECT id{', NULL' * len(self.state_columns)} FROM {dirty}")
-        return f"WITH {_MERGED} AS MATERIALIZED ({merged}) {' UNION ALL '.join(parts)}"
-
-    def _unless_dirty(self) -> str:
-        """The guard is in the values, so that no filter can pass it by, and a query that needs none is spared."""
-        guard = "CASE WHEN bool_or(is_dirty) OVER () THEN error('a group is dirty') ELSE"
-        values = [
-            f"s{at}" if one.is_invertible else f"{guard} s{at} END AS s{at}"
-            for at, one in enumerate(self.view.aggregates)
-        ]
-        merged = self._merged(self._changes(), self.state)
-        return f"SELECT {self._keys}, {', '.join(values)} FROM ({merged}) WHERE n > 0"
+        return (
+            f"WITH {_MERGED} AS MATERIALIZED ({merged}) SELECT id, {columns} FROM {_MERGED} WHERE NOT is_dirty"
+            f" UNION ALL SELECT NULL, * FROM ({_grouped(core, f'({rows})', 0)})"
+            f" UNION ALL SELECT id{', NULL' * len(core.columns)} FROM {dirty}"
+        )
 
     def _merged(self, changes: str, state: str) -> str:
-        lost = "".join(", NULL" for one in self.view.aggregates if not one.is_invertible)
-        return self._regrouped(
-            f"{self._as_state(changes)} UNION ALL SELECT {self._listed}{lost} FROM {state}"
-        )
-
-    def _as_state(self, rows: str) -> str:
-        """Each weighted row as a group, and then the values that it takes from aggregates that are not invertible."""
-        aggregates = list(enumerate(self.view.aggregates))
-        values = [f"{_term(one)} AS s{at}" for at, one in aggregates]
-        values += [
-            f"CASE WHEN w < 0 THEN {one.argument} END AS lost{at}"
-            for at, one in aggregates
-            if not one.is_invertible
-        ]
-        return (
-            f"SELECT {', '.join(['CAST(NULL AS BIGINT) AS id', self._keys, 'w AS n', *values])} FROM ({rows})"
-        )
-
-    def _regrouped(self, groups: str) -> str:
-        values, dirty = ["min(id) AS id", self._keys, "CAST(sum(n) AS BIGINT) AS n"], []
-        for at, one in enumerate(self.view.aggregates):
-            function = "sum" if one.function == "count" else one.function
-            values.append(f"CAST({function}(parts.s{at}) AS {one.type}) AS s{at}")
-            if one.is_invertible:
-                continue
-            reaches = f"{function}(lost{at}) {'<=' if function == 'min' else '>='} {function}(parts.s{at})"
-            dirty.append(f"bool_or(lost{at} IS NOT NULL)" if function == "sum" else reaches)
-        if dirty:
-            values.append(f"coalesce(sum(parts.n) > 0 AND ({' OR '.join(dirty)}), false) AS is_dirty")
-        return f"SELECT {', '.join(values)} FROM ({groups}) AS parts GROUP BY {', '.join(self._identity('parts'))}"
-
-    def _ungrouped(self) -> str:
-        """The rows of a view without aggregates. Its state may be as large as a table, and is only probed."""
-        net = f"SELECT {self._keys}, sum(w) AS n FROM ({self._changes()}) AS changes"
-        net += f" GROUP BY {', '.join(self._identity('changes'))}"
-        kept = ", ".join(f"old.{one.name}" for one in self.view.keys)
-        counted = (
-            f"SELECT {kept}, old.n + coalesce(new.n, 0) AS n FROM {self.state} AS old"
-            f" LEFT JOIN (FROM {_CHANGES} WHERE n < 0) AS new ON {self._same('old', 'new')}"
-            f" UNION ALL FROM {_CHANGES} WHERE n > 0"
-        )
-        copies = "" if self.view.is_distinct else ", unnest(range(CAST(n AS BIGINT)))"
-        return f"WITH {_CHANGES} AS MATERIALIZED ({net}) SELECT {self._keys}{copies} FROM ({counted}) WHERE n > 0"
-
-    def _identity(self, alias: str) -> Sequence[str]:
-        """Rows that are equal count as the same, such as those with 30 days and with a month.
-
-        Telling them apart would leave rows behind: DuckDB may skip an UPDATE to an equal value, but not on replay.
-        """
-        return [f"{alias}.{one.name}" for one in self.view.keys]
-
-    def _same(self, left: str, right: str) -> str:
-        pairs = zip(self._identity(left), self._identity(right), strict=True)
-        return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in pairs)
+        core, losing = self.core, _losing(self.core)
+        rows = f"SELECT {_NO_ID}, * FROM ({changes}) UNION ALL SELECT *{', NULL' * len(losing)} FROM {state}"
+        tests = {"min": "min(lost{0}) <= min(parts.s{0})", "max": "max(lost{0}) >= max(parts.s{0})"}
+        losses = " OR ".join(tests.get(one.function, "sum(lost{0}) > 0").format(at) for at, one in losing)
+        dirty = f", coalesce(sum(parts.n) > 0 AND ({losses}), false) AS is_dirty" if losing else ""
+        listed = f"min(id) AS id, {merging_list(core)}{dirty}"
+        return f"SELECT {listed} FROM ({rows}) AS parts GROUP BY {_names(core.identity)}"
 
 
-def _term(aggregate: Aggregate) -> str:
-    """What a weighted row contributes."""
-    match aggregate.function:
-        case "count":
-            return f"CASE WHEN {aggregate.argument} IS NULL THEN 0 ELSE w END"
-        case "sum":
-            return f"CAST({aggregate.argument} AS {aggregate.type}) * w"
-        case _:
-            return f"CASE WHEN w > 0 THEN {aggregate.argument} END"
+def _joined(
+    core: Core, relations: Sequence[str], weights: Sequence[str] = (), probe: tuple[Source, str] | None = None
+) -> str:
+    """Return a query for the inputs of a core and the product `w` of some weights, with a relation for each source.
+
+    A probe is a source and a relation: only rows that would join that relation in the source's place are kept.
+    """
+    joins = f"{relations[0]} AS {core.sources[0].alias}"
+    for source, relation in zip(core.sources[1:], relations[1:], strict=True):
+        on = f"AS {source.alias} ON {source.condition}"
+        if probe is not None and probe[0] is source:
+            joins += f" SEMI JOIN {probe[1]} {on}"
+        joins += f" {'LEFT' if source.is_left_joined else 'INNER'} JOIN {relation} {on}"
+    inputs = "".join(f"{one.sql} AS {one.name}, " for one in (*core.keys, *core.values, *core.arguments))
+    return f"SELECT {inputs}{' * '.join(weights) or 1} AS w FROM {joins} WHERE {core.condition}"
+
+
+def _grouped(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> str:
+    """Return a query that aggregates inputs into the rows of one part. Weighted inputs also give what is `lost`."""
+    grouping = [*core.keys, *(core.value_sets[part - 1] if part else ())]
+    values = {one.name: one.name for one in grouping} | {
+        "part": str(part),
+        "n": "sum(w)" if is_weighted else "count(*)",
+    }
+    for at, one in enumerate(() if part else core.aggregates):
+        values[f"s{at}"] = _partial(one, is_weighted=is_weighted)
+    listed = [f"CAST({values.get(one.name, 'NULL')} AS {one.type}) AS {one.name}" for one in core.columns]
+    for at, one in _losing(core) if is_weighted else ():
+        function = one.function if one.function in ("min", "max") else "count"
+        listed.append(f"{'NULL' if part else f'{function}({one.argument}) FILTER (w < 0)'} AS lost{at}")
+    clause = f"GROUP BY {_names(grouping)}" if grouping else "HAVING count(*) > 0"
+    return f"SELECT {', '.join(listed)} FROM {rows} {clause}"
+
+
+def _partial(aggregate: Aggregate, *, is_weighted: bool) -> str:
+    """Return the call that computes a stored aggregate from inputs."""
+    function, argument = aggregate.function, aggregate.argument
+    if function == "state":
+        return f"{aggregate.call} FILTER ({argument} IS NOT NULL{' AND w > 0' * is_weighted}) EXPORT_STATE"
+    if not is_weighted:
+        return f"{function}({argument})"
+    if function == "count":
+        return f"sum(CASE WHEN {argument} IS NULL THEN 0 ELSE w END)"
+    if function == "sum":
+        return f"sum(CAST({argument} AS {aggregate.type}) * w)"
+    return f"{function}({argument}) FILTER (w > 0)"
+
+
+def _netted(source: Source, rows: str) -> str:
+    """Return weighted rows of a source with equal ones added up, and without those that cancel out."""
+    keys = [(quote_identifier(one.name), one.type) for one in source.columns]
+    total = f"CAST(sum({_WEIGHT}) AS BIGINT)"
+    # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
+    values = "".join(f"CASE WHEN {total} <> 0 THEN deltas.{key} END AS {key}, " for key, _ in keys)
+    texts = [f"CAST(deltas.{key} AS VARCHAR)" for key, kind in keys if "INTERVAL" in kind]
+    grouping = ", ".join([*(f"deltas.{key}" for key, _ in keys), *texts]) or "()"
+    netted = f"SELECT {values}{total} AS {_WEIGHT} FROM {rows} AS deltas GROUP BY {grouping}"
+    return f"(FROM ({netted}) WHERE {_WEIGHT} <> 0)"
+
+
+def _losing(core: Core) -> list[tuple[int, Aggregate]]:
+    """Return the aggregates that are not invertible, with their positions."""
+    return [(at, one) for at, one in enumerate(core.aggregates) if not one.is_invertible]
+
+
+def _names(columns: Iterable[Column | Input]) -> str:
+    return ", ".join(one.name for one in columns)
+
+
+def _same(columns: Iterable[Column | Input]) -> str:
+    return all_of([f"old.{one.name} IS NOT DISTINCT FROM new.{one.name}" for one in columns])

@@ -7,16 +7,15 @@ Promises: each step can be interrupted, repeated, or run by two sessions at once
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import DELTA_COLUMNS, SCHEMA, Key
-from ...errors import DataError, NotSupportedError, ProgrammingError
+from ...errors import DataError, ProgrammingError
 from ...parser.sort_keys import SortKey, sort_clause
 from ...storage import settings
 from ...types import Column, quote_identifier, quote_string
-from .delta_merge import DELTA_ID
-from .storage import IncrementalViews, ViewStorage, full_name, stored_tables
+from .delta_merge import DELTA_ID, DeltaMerge
+from .storage import CoreStorage, IncrementalViews, full_name, stored_tables
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -28,17 +27,19 @@ _BATCH_IDS = 100_000
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
-    """Build a view's tables if they are missing, and otherwise compact them; how many deltas that has removed."""
+    """Compact a view's tables, build those that are missing, and return how many deltas that has removed."""
     views = gateway.shared(IncrementalViews)
-    storage = views.storage(key)
-    if storage.version is None:
-        _take_settings(gateway, session, storage)
+    count = sum(_compact(gateway, session, one) for one in views.get(key).cores if one.version is not None)
+    for slot in [one.slot for one in views.get(key).cores]:
         try:
-            return _build(gateway, session, key)
+            count += _build(gateway, session, key, slot)
         except ProgrammingError:
-            if views.built(key) is None:  # Else another session was faster.
+            if _missing(gateway, key, slot) is not None:  # Otherwise another session was faster.
                 raise
-            return 0
+    return count
+
+
+def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> int:
     any_delta = " UNION ALL ".join(
         f"(SELECT 1 FROM {full_name(name)} LIMIT 1)" for name in storage.deltas.values()
     )
@@ -48,21 +49,19 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
     try:
         return _fold(session, storage, storage.state, is_whole=False)
     except DataError:  # An expression may fail for a row that is gone.
-        session.execute("ROLLBACK")
         return _fold(session, storage, storage.state, is_whole=True)
 
 
 def is_built(gateway: Gateway, key: Key) -> bool:
     """Whether `maintain` needs no DDL."""
-    return gateway.shared(IncrementalViews).storage(key).version is not None
+    return gateway.shared(IncrementalViews).get(key).is_built
 
 
 def obsolete_tables(gateway: Gateway) -> list[Table]:
     """The state and delta tables that no view needs. Deltas come first: without them, no state is ever valid again."""
     catalog, needed = gateway.catalog, set[str]()
-    for key in (key for key, one in catalog.options.items() if one.is_incremental):
-        with suppress(NotSupportedError, ProgrammingError):  # Its job tells why.
-            storage = gateway.shared(IncrementalViews).storage(key)
+    for view in gateway.shared(IncrementalViews).all().values():
+        for storage in view.cores:
             needed.update(storage.deltas.values(), [storage.state, storage.unfinished])
     is_settled = gateway.catalog.version == catalog.version and catalog.uncommitted is None
     return [table for table in stored_tables(catalog) if is_settled and table.name not in needed]
@@ -74,32 +73,47 @@ def drop(session: PrimarySession, tables: Sequence[Table]) -> None:
         session.execute(f"DROP TABLE IF EXISTS {full_name(table.name)}")
 
 
-def _take_settings(gateway: Gateway, session: PrimarySession, storage: ViewStorage) -> None:
+def placement(gateway: Gateway, beside: Table) -> str:
+    """Return the clause for a table with one shard in each database that has a part of another."""
+    if (grouped := gateway.catalog.grouped.get(beside.key)) is None:
+        return f"SHARD BY EVENLY SHARDS 1{' ON ALL NODES' * (gateway.groups is not None)}"
+    # Every copy of a reference table gets each write, so one of them captures.
+    groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
+    return f"SHARD BY EVENLY SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
+
+
+def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
     with gateway.asking(about_rows=False) as connection:
         defaults = storage.relevant(settings.deviating(connection))
     if defaults != storage.settings:
-        for name, value in (
-            {name: settings.SETTLED[name] for name, _ in defaults} | dict(storage.settings)
-        ).items():
+        wanted = {name: settings.SETTLED[name] for name, _ in defaults} | dict(storage.settings)
+        for name, value in wanted.items():
             session.execute(f"SET SESSION {name} = {quote_string(value)}")
 
 
-def _build(gateway: Gateway, session: PrimarySession, key: Key) -> int:
-    views = gateway.shared(IncrementalViews)
-    before = views.storage(key)
+def _missing(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
+    """Return the storage of a core if the view still has that core, and it is not built."""
+    cores = gateway.shared(IncrementalViews).get(key).cores
+    return next((one for one in cores if one.slot == slot and one.version is None), None)
+
+
+def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> int:
+    if (before := _missing(gateway, key, slot)) is None:
+        return 0
+    _take_settings(gateway, session, before)
     if not gateway.has_schema(SCHEMA):
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     # Creating a delta table waits for the open writers wherever it is. All later ones capture their rows.
-    for source in before.view.sources:
+    for source in before.core.sources:
         _create(
             gateway, session, before.deltas[source.table.key], [*DELTA_COLUMNS, *source.columns], source.table
         )
-    storage = views.storage(key)
-    if storage.deltas != before.deltas:
-        return _build(gateway, session, key)  # DDL has come in between.
-    tables = [one.table for one in storage.view.sources]
+    storage = _missing(gateway, key, slot)
+    if storage is None or storage.deltas != before.deltas:
+        return _build(gateway, session, key, slot)  # DDL has come in between.
+    tables = [one.table for one in storage.core.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
-    columns = [Column("id", "BIGINT"), *storage.merging(storage.unfinished).state_columns]
+    columns = [Column("id", "BIGINT"), *storage.core.columns]
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
     count = _fold(session, storage, storage.unfinished, is_whole=True)
     session.execute(
@@ -116,33 +130,35 @@ def _create(
     beside: Table,
     sort_key: SortKey = (),
 ) -> None:
-    """Create a table with one shard in each database that has a part of another."""
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
         return
-    if (grouped := gateway.catalog.grouped.get(beside.key)) is None:
-        place = f"SHARDS 1{' ON ALL NODES' * (gateway.groups is not None)}"
-    else:
-        # Every copy of a reference table gets each write, so one of them captures.
-        groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
-        place = f"SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
     listed = ", ".join(f"{quote_identifier(one.name)} {one.type}" for one in columns)
     session.execute(
-        f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}SHARD BY EVENLY {place}"
+        f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}{placement(gateway, beside)}"
     )
 
 
-def _fold(session: PrimarySession, storage: ViewStorage, name: str, *, is_whole: bool) -> int:
+def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole: bool) -> int:
     """Move the deltas of one snapshot into a state table; how many. is_whole: compute all its groups from the tables.
 
     One query reads all that is needed. Deltas are then deleted by id, since writers go on appending without a lock.
     The ids of state rows are negative, and those of deltas are not.
     """
-    merging = storage.merging(name)
-    state, count = merging.state, 0
     session.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    try:
+        count = _move_deltas(session, storage.merge(name), is_whole=is_whole)
+    except (DataError, ProgrammingError):  # The caller may go on after these.
+        session.execute("ROLLBACK")
+        raise
+    session.execute("COMMIT")
+    return count
+
+
+def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
+    state = merge.state
     session.execute(f"LOCK TABLE {state}")
     session.execute(
-        f"CREATE OR REPLACE TEMP TABLE {_WORK} AS {merging.recomputed() if is_whole else merging.compacted()}"
+        f"CREATE OR REPLACE TEMP TABLE {_WORK} AS {merge.recomputed() if is_whole else merge.compacted()}"
     )
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
     if is_whole:
@@ -153,10 +169,7 @@ def _fold(session: PrimarySession, storage: ViewStorage, name: str, *, is_whole:
         f"INSERT INTO {state} SELECT {lowest} - row_number() OVER (), * EXCLUDE (id) FROM {_WORK} WHERE n > 0"
     )
     ids = _ids(session, "id >= 0")
-    for delta in merging.deltas.values():
-        count += _delete(session, delta, DELTA_ID, ids)
-    session.execute("COMMIT")
-    return count
+    return sum(_delete(session, delta, DELTA_ID, ids) for delta in merge.deltas.values())
 
 
 def _ids(session: PrimarySession, condition: str) -> list[int]:

@@ -1,140 +1,168 @@
-"""Which tables store an incremental view now.
+"""This module names the tables that store the cores of incremental views.
 
-Their names are digests of the view's definition and sort key, its tables' versions, and the settings that it is
-evaluated with. The state's also covers the versions of the delta tables, and is given to it only when it is complete.
-Promises: if a table of that name exists, then it and the deltas add up to the view's query.
+The names are digests of a core, its sort key, its tables' versions, and the settings that it is evaluated with. The
+state's also covers the versions of the delta tables, and is given to it only when it is complete. If a table of that
+name exists, then it and the deltas add up to the core's query.
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Collection, Hashable, Mapping
 from contextlib import suppress
 from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
+from ...cache import BoundedCache
 from ...catalog.capture import SCHEMA, Key, delta_name, digest
-from ...errors import Error, ProgrammingError
+from ...errors import NotSupportedError, ProgrammingError
+from ...lazy import dataclass
+from ...parser.mentions import identifiers
+from ...parser.sort_keys import SortKey
+from ...storage import duck
 from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
-from .analysis import OWN_FUNCTIONS, analyze, refusal
-from .definition import ViewDefinition
-from .delta_merge import Merging
+from .analysis import OWN_FUNCTIONS, analyze
+from .definition import Core, ViewDefinition
+from .delta_merge import DeltaMerge, computed
+from .inlining import view_of
+from .syntax import refusal
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Definition, Table
-    from ...catalog.table_options import TableOptions
+    from ...catalog.model import Catalog, Table
     from ...gateway.gateway import Gateway
 
+_CACHED_MATCHES = 512
 
-class ViewStorage:
-    """That of a view in one catalog.
 
-    deltas, state: the names that are due, whether such tables exist or not. version: of the catalog that first had the
-    state; None until then.
-    """
+class CoreStorage:
+    """This has the names that are due for the `deltas` and the `state` of a core, whether such tables exist or not."""
 
-    def __init__(self, catalog: Catalog, view: ViewDefinition, basis: object, options: TableOptions) -> None:
-        self.view = view
-        self._texts: dict[tuple[bool, bool], str] = {}
-        self.settings = self.relevant(tuple(map(tuple, json.loads(options.built_with))))
-        self.sort_key = view.state_sort_key(options.sort_key)
-        owner = digest((catalog.database_id, basis, self.settings, *map(astuple, self.sort_key)))
-        self.deltas = {one.table.key: delta_name(owner, one.table.key) for one in view.sources}
+    def __init__(self, catalog: Catalog, core: Core, settings: Settings, sort_key: SortKey) -> None:
+        self.core, self.slot = core, core.slot
+        self.settings = self.relevant(settings)
+        self.sort_key = sort_key
+        self._texts: dict[bool, str] = {}
+        self._versions = {one.table.key: one.table.version for one in core.sources}
+        names = identifiers(computed(core))
+        types = [one.sql for one in catalog.definitions if one.kind == "TYPE" and one.key[2] in names]
+        meaning = core, self._versions, types, self.settings, duck.VERSION * core.has_states
+        owner = digest((catalog.database_id, meaning, *map(astuple, sort_key)))
+        self.deltas = {key: delta_name(owner, key) for key in self._versions}
         deltas = [catalog.listed_table(SCHEMA, name) for name in self.deltas.values()]
         self.state = f"state_{digest((owner, [one and one.version for one in deltas]))}"
         self.unfinished = f"{self.state}_new"
-        is_changing = any(catalog.grouped[key].change for key in self.deltas.keys() & catalog.grouped.keys())
+        self._versions |= {one.key: one.version for one in deltas if one is not None}
         state = catalog.listed_table(SCHEMA, self.state)
-        self.version = None if state is None or is_changing else state.version
+        self.version = state.version if state is not None and self.is_captured(catalog) else None
+        """This is the version of the catalog that first had the state, or None while it cannot be read."""
 
-    def relevant(self, settings: Settings) -> Settings:
-        """Those of a session's settings that may change the view's rows."""
-        return settings if self.view.is_zoned else without_time(settings)
-
-    def merging(self, state: str) -> Merging:
-        """The SQL for a state table of this name."""
-        return Merging(
-            self.view, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
+    def is_captured(self, catalog: Catalog) -> bool:
+        """Return whether its deltas still have every change to its tables in this or a later catalog."""
+        if any(catalog.grouped[key].change for key in self.deltas.keys() & catalog.grouped.keys()):
+            return False
+        return all(
+            (table := catalog.listed_table(*key)) is not None and table.version == version
+            for key, version in self._versions.items()
         )
 
-    def read_sql(self, *, is_guarded: bool = False, is_netted: bool = False) -> str:
-        """As `Merging.read`."""
-        if (form := (is_guarded, is_netted)) not in self._texts:
-            self._texts[form] = replace(self.merging(self.state), is_netted=is_netted).read(
-                is_guarded=is_guarded
+    def relevant(self, settings: Settings) -> Settings:
+        """Return those of a session's settings that may change the core's rows."""
+        return settings if self.core.is_zoned else without_time(settings)
+
+    def merge(self, state: str) -> DeltaMerge:
+        """Return the writer of queries for a state table of this name."""
+        return DeltaMerge(
+            self.core, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
+        )
+
+    def read_sql(self, *, may_fail: bool) -> str:
+        """Return a query for the core's rows. The faster form fails for a dirty group, and may for a deleted row."""
+        if may_fail not in self._texts:
+            self._texts[may_fail] = replace(self.merge(self.state), is_netted=not may_fail).read(
+                is_guarded=may_fail
             )
-        return self._texts[form]
+        return self._texts[may_fail]
+
+
+@dataclass(frozen=True, slots=True)
+class StoredView:
+    """This is a view with the storage of each of its cores, in one catalog."""
+
+    definition: ViewDefinition
+    cores: tuple[CoreStorage, ...]
+
+    @property
+    def is_built(self) -> bool:
+        """This says whether all its tables can be read."""
+        return all(one.version is not None for one in self.cores)
 
 
 class IncrementalViews:
-    """Those of a database: `gateway.shared(IncrementalViews)`. Safe for threads."""
+    """This caches the analysis of a database's views: `gateway.shared(IncrementalViews)`. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
+        self.matches: BoundedCache[Hashable, ViewDefinition | None] = BoundedCache(_CACHED_MATCHES)
+        """This caches the results of `analysis.match`."""
         self._gateway = gateway
         self._analyzed: dict[Key, tuple[object, ViewDefinition]] = {}
-        self._known: tuple[int, dict[Key, ViewStorage]] = (-1, {})
+        self._stored: tuple[int, dict[Key, StoredView]] = (-1, {})
+        self._all: tuple[int, dict[Key, StoredView]] = (-1, {})
 
-    def storage(self, key: Key) -> ViewStorage:
-        """That of an incremental view in the catalog in force. Raises errors.Error if it cannot be maintained."""
+    def get(self, key: Key) -> StoredView:
+        """Return an incremental view of the current catalog. Raises errors.Error if it cannot be maintained."""
         while True:
-            catalog, (version, known) = self._gateway.catalog, self._known
+            catalog, (version, known) = self._gateway.catalog, self._stored
             if version != catalog.version:
-                self._known = _, known = catalog.version, {}
+                self._stored = _, known = catalog.version, {}
             if key in known:
                 return known[key]
-            storage = self._storage(catalog, key)
-            if (
-                self._gateway.catalog.version == catalog.version
-            ):  # Else DuckDB may have described a later one.
-                return known.setdefault(key, storage)
-            self._analyzed.pop(key, None)
+            view = self._load(catalog, key)
+            if self._gateway.catalog.version == catalog.version:
+                return known.setdefault(key, view)
+            self._analyzed.pop(key, None)  # DuckDB may have described a later catalog.
 
-    def built(self, key: Key) -> ViewStorage | None:
-        """As `storage`, if its tables can be read."""
-        with suppress(Error):
-            storage = self.storage(key)
-            return None if storage.version is None else storage
-        return None
+    def all(self) -> Mapping[Key, StoredView]:
+        """Return the views that can be maintained. The job of any other reports why it cannot."""
+        catalog, (version, views) = self._gateway.catalog, self._all
+        if version != catalog.version:
+            views = {}
+            for key in sorted(key for key, one in catalog.options.items() if one.is_incremental):
+                with suppress(NotSupportedError, ProgrammingError):
+                    views[key] = self.get(key)
+            self._all = catalog.version, views
+        return views
 
-    def _storage(self, catalog: Catalog, key: Key) -> ViewStorage:
-        definition, options = view_of(catalog, key), catalog.options.get(key)
-        if definition is None or options is None:
+    def _load(self, catalog: Catalog, key: Key) -> StoredView:
+        view, options = view_of(catalog, key), catalog.options.get(key)
+        if view is None or options is None:
             raise ProgrammingError(f'materialized view "{key[1]}" does not exist', sqlstate="42P01")
         if shadowed := sorted(filter(self._gateway.has_macro, OWN_FUNCTIONS)):
             raise refusal(f"DuckDB's {shadowed[0]}(), which a macro hides")
-        basis, view = self._analyzed.get(key, (None, None))
-        if view is None or basis != _basis(catalog, definition, view):
-            view = analyze(self._gateway, definition)
-            self._analyzed[key] = basis, _ = _basis(catalog, definition, view), view
-        return ViewStorage(catalog, view, basis, options)
-
-
-def view_of(catalog: Catalog, key: Key) -> Definition | None:
-    """The view of this folded schema and name."""
-    return next((one for one in catalog.definitions if one.key == ("VIEW", *key)), None)
+        settings = tuple(map(tuple, json.loads(options.built_with)))
+        basis, definition = self._analyzed.get(key, (None, None))
+        if definition is None or basis != (view, settings, _named(catalog, definition.names)):
+            definition = analyze(self._gateway, view, settings)
+            self._analyzed[key] = (view, settings, _named(catalog, definition.names)), definition
+        sort_key = definition.state_sort_key(options.sort_key)
+        cores = (
+            CoreStorage(catalog, one, settings, () if at else sort_key)
+            for at, one in enumerate(definition.cores)
+        )
+        return StoredView(definition, tuple(cores))
 
 
 def full_name(name: str) -> str:
-    """That of a state or delta table."""
+    """Return the qualified name of a state or delta table."""
     return f"{SCHEMA}.{quote_identifier(name)}"
 
 
 def stored_tables(catalog: Catalog) -> list[Table]:
-    """All state and delta tables, by name."""
+    """Return all state and delta tables, by name."""
     return [table for table in catalog.listed_tables() if table.schema == SCHEMA]
 
 
-def _basis(catalog: Catalog, definition: Definition, view: ViewDefinition) -> object:
-    """All in the catalog that the rows of a view depend on, but for the rows of its tables."""
-    text, names = definition.sql.lower(), {one.table.key[1] for one in view.sources}
+def _named(catalog: Catalog, names: Collection[str]) -> object:
+    """Return a value that changes with any object of one of these names."""
     tables = [(table.key, table.version) for table in catalog.listed_tables() if table.key[1] in names]
-    used = [
-        one.sql
-        for one in catalog.definitions
-        if (
-            one.key[2] in text
-            if one.kind in ("TYPE", "MACRO")
-            else one.kind == "VIEW" and one.key[2] in names
-        )
-    ]
-    return definition.schema, definition.sql, tables, used
+    return tables, [one for one in catalog.definitions if one.key[2] in names]

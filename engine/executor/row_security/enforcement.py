@@ -20,7 +20,7 @@ from ...parser.parameters import check_parameters, named_parameters, parameter_n
 from ...parser.statement import Statement
 from ...types import Parameters
 from ..context import Context, Handler
-from ..derived_tables import TTL_JOB
+from ..derived_tables import ROLLING_UP, TTL_JOB
 from ..layout_changes import MovedError
 from ..privileges.permission import may_have_policies
 from ..settings.security_settings import ROW_SECURITY
@@ -61,7 +61,7 @@ class _Rewrite:
 
 def secure(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
     """Apply the policies to an authorized statement, or return None if there are none. Raises errors.Error."""
-    is_expiry = context.client.address == TTL_JOB
+    is_expiry = context.client.address == TTL_JOB and ROLLING_UP not in statement.written
     if not may_have_policies(context) or is_expiry or statement.reads_nothing:
         return None
     if (role := context.gateway.access.restricted_role(context.client)) is None:

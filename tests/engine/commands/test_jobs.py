@@ -48,9 +48,9 @@ def test_expired_rows_are_deleted_and_no_others(session, kind):
 
 @pytest.mark.internals
 def test_batches_grow_while_a_ttl_is_behind(session, monkeypatch):
-    deleted, expire = [], jobs._expire
+    deleted, expire = [], jobs.expire
     monkeypatch.setattr(jobs, "_QUICK_BATCH_S", 60)
-    monkeypatch.setattr(jobs, "_expire", lambda *given: deleted.append(expire(*given)) or deleted[-1])
+    monkeypatch.setattr(jobs, "expire", lambda *given: deleted.append(expire(*given)) or deleted[-1])
     rows(session, TABLE.format("DATE"), ROWS.replace("range(10)", "range(20)"), TTL)
     until(lambda: sum(deleted) == 15)
     assert list(filter(None, deleted)) == [2, 4, 8, 1]
@@ -87,7 +87,7 @@ def test_an_uncommitted_ttl_deletes_nothing(database, session):
 
 @pytest.mark.internals
 def test_a_table_that_takes_the_name_meanwhile_loses_nothing(database, session, monkeypatch):
-    expire, is_over = jobs._expire, threading.Event()
+    expire, is_over = jobs.expire, threading.Event()
 
     def swap_first(*arguments):
         rows(database.session(), "DROP TABLE t", TABLE.format("DATE"), ROWS)
@@ -95,7 +95,7 @@ def test_a_table_that_takes_the_name_meanwhile_loses_nothing(database, session, 
         is_over.set()
         return 2
 
-    monkeypatch.setattr(jobs, "_expire", swap_first)
+    monkeypatch.setattr(jobs, "expire", swap_first)
     rows(session, TABLE.format("DATE"), TTL)
     until(is_over.is_set)
     assert rows(session, "BEGIN", "LOCK TABLE t", "SELECT count(*) FROM t") == [(11,)]

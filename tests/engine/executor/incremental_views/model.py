@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from random import Random
 
-from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.errors import Error, InternalError
+
+from .queries import AROUND, answered_by, view_query
 
 TABLES = (
     "CREATE TABLE facts (id INT PRIMARY KEY, k INT, v INT, d DECIMAL(9, 2), f DOUBLE, s VARCHAR, ts TIMESTAMP)"
@@ -22,59 +24,7 @@ TABLES = (
 )
 
 _TIMES = ["NULL", *(f"'2026-01-01 0{hour}:{minute}:00'" for hour in range(4) for minute in (10, 50))]
-_FRACTION = re.compile(r"-?\d+\.\d+")
-_FACTS = {
-    "keys": ["f.k", "f.s", "f.id % 3", "date_trunc('hour', f.ts)", "f.v > 3", "coalesce(f.s, '-') || f.k"],
-    "numbers": ["f.v", "f.d", "f.f", "f.v * f.k", "f.d + 1"],
-    "ordered": ["f.s", "f.ts"],
-    "filters": ["f.v > 2", "f.s IN ('a', 'b')", "f.k IS NOT NULL", "f.d < 6 OR f.v IS NULL"],
-}
-_LINES = {"keys": ["l.k", "l.v % 2"], "numbers": ["l.v"], "ordered": ["l.id"], "filters": ["l.v <> 1"]}
-_KINDS = {"keys": ["r.name"], "numbers": ["r.v"], "ordered": ["r.name"], "filters": ["r.name <> 'b'"]}
-_SOURCES = (
-    ("facts f", [_FACTS]),
-    ("facts f", [_FACTS]),
-    ("lines l", [_LINES]),
-    ("kinds r", [_KINDS]),
-    ("facts f JOIN kinds r ON r.k = f.k", [_FACTS, _KINDS]),
-    ("facts f JOIN lines l USING (id)", [_FACTS, _LINES]),
-    ("facts f JOIN lines l ON l.id = f.id JOIN kinds r ON r.k = l.k", [_FACTS, _LINES, _KINDS]),
-    ("lines l JOIN lines m ON l.id = m.id AND l.v <= m.v", [_LINES]),
-)
-
-
-def query(random: Random) -> str:
-    """One that can be maintained."""
-    source, tables = random.choice(_SOURCES)
-    keys, numbers, ordered, filters = ([one for table in tables for one in table[name]] for name in _FACTS)
-    rows = f"FROM {source}" + (f" WHERE {random.choice(filters)}" if random.random() < 0.5 else "")
-
-    def aggregate():
-        function = random.choice(("count", "sum", "sum", "avg", "min", "max"))
-        argument = random.choice(
-            numbers + ordered * (function not in ("sum", "avg")) + ["*"] * 3 * (function == "count")
-        )
-        return f"{function}({argument})" + (
-            f" FILTER ({random.choice(filters)})" if random.random() < 0.3 else ""
-        )
-
-    if random.random() < 0.3:
-        columns = random.sample(keys + numbers + ordered, random.randint(1, 3))
-        columns += ["l.i"] * (_LINES in tables)
-        is_distinct = random.random() < 0.2 and _LINES not in tables
-        return f"SELECT {'DISTINCT ' * is_distinct}{_named(columns)} {rows}"
-    grouped = random.sample(keys, random.randint(0, min(2, len(keys))))
-    shown = [one for one in grouped if random.random() < 0.9]
-    aggregates = [aggregate() for _ in range(random.randint(1, 3))]
-    aggregates += [f"count(*) * 2 - count({random.choice(numbers)})"] * (random.random() < 0.2)
-    grouping = f" GROUP BY {', '.join(grouped)}" if grouped else ""
-    return f"SELECT {_named(shown + aggregates)} {rows}{grouping}" + " HAVING count(*) > 1" * (
-        random.random() < 0.2
-    )
-
-
-def _named(columns):
-    return ", ".join(f"{one} AS c{at}" for at, one in enumerate(columns))
+_FRACTION = re.compile(r"-?\d+\.\d+(e[-+]\d+)?")
 
 
 def change(random: Random) -> str:
@@ -123,7 +73,13 @@ class Round:
 
     def __init__(self, seed: int, views: int) -> None:
         self.random = Random(seed)
-        self.views = {f"v{seed}_{at}": query(self.random) for at in range(views)}
+        self.queries = {f"v{seed}_{at}": view_query(self.random) for at in range(views)}
+        self.views = {name: str(query) for name, query in self.queries.items()}
+        if self.random.random() < 0.5:  # The last view reads the first.
+            (first, *_, last), around = self.views, self.random.choice(AROUND)
+            below = self.queries[first]
+            self.queries[last] = replace(below, around=around.format(below.around))
+            self.views[last] = around.format(f"FROM {first}")
         self.counts = Counter()
 
     def create(self, session) -> None:
@@ -175,9 +131,7 @@ class Round:
             session.execute(change(self.random)).close()
 
     def check(self, session, name) -> None:
-        sql = self.views[name]
-        found, wanted = (texts_of(session, rows) for rows in (name, f"({sql})"))
-        assert found == wanted, f"{sql}: too many {found - wanted}, missing {wanted - found}"
+        assert_equal(session, name, str(self.queries[name]))
         self.counts["comparisons"] += 1
 
     def check_all(self, session) -> None:
@@ -185,6 +139,10 @@ class Round:
         for name in self.views:
             self.check(session, name)
             assert is_stored(session, name), self.views[name]
+            if (query := self.queries[name]).keys is not None:
+                sql = str(answered_by(query, self.random))
+                assert_current(session, f"({sql})", sql)
+                self.counts["rewrites"] += 1
 
 
 def texts_of(session, relation: str) -> Counter:
@@ -203,7 +161,7 @@ def _comparable(text):
 def is_stored(session, name: str) -> bool:
     """Whether a query of a view reads its state."""
     plan = "".join(str(row) for row in session.execute(f"EXPLAIN FROM {name}").fetchall())
-    return "state_" in plan or SCHEMA in plan
+    return "incremental views:" in plan and "state_" in plan
 
 
 def rows(session, *statements):
@@ -217,5 +175,20 @@ def create(session, name: str, sql: str) -> None:
 
 def assert_current(session, name: str, sql: str) -> None:
     """It equals its query, and not because that was run."""
-    assert texts_of(session, name) == texts_of(session, f"({sql})")
-    assert is_stored(session, name)
+    assert_equal(session, name, sql)
+    assert is_stored(session, name), sql
+
+
+def assert_equal(session, relation: str, sql: str) -> None:
+    found = texts_of(session, relation)
+    with without_rewrite(session):
+        wanted = texts_of(session, f"({sql})")
+    assert found == wanted, f"{sql}: too many {found - wanted}, missing {wanted - found}"
+
+
+@contextmanager
+def without_rewrite(session):
+    """Have queries read the tables that they name, so that a view is not compared with itself."""
+    session.execute("SET view_rewrite = off").close()
+    yield
+    session.execute("RESET view_rewrite").close()

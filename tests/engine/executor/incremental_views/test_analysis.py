@@ -44,6 +44,19 @@ def session(database):
         "SELECT to_json(struct_pack(k, n := count(*))) FROM t GROUP BY k",
         "SELECT CAST(k * 100 AS TINYINT), (t.v + 1) * 2, count(*) FROM t GROUP BY k, v + 1 HAVING k < 2",
         "SELECT list_transform([1], lambda x: x + k), count(*) FROM t GROUP BY k",
+        "SELECT p.*, t.* RENAME (v AS w), to_json(p) -> 'x' FROM t NATURAL JOIN (SELECT k FROM u)",
+        "SELECT t.id, u.k FROM t LEFT JOIN u USING (k)",
+        "SELECT id FROM t WHERE k IN (SELECT k FROM u)",
+        "SELECT k FROM t UNION ALL SELECT k FROM u",
+        "WITH c (a) AS (FROM t), d AS (SELECT a, '1' AS one FROM c) SELECT one, sum(a) FROM d GROUP BY 1",
+        "SELECT rank() OVER (ORDER BY v), unnest([k, v]), current_date > DATE '2000-01-01' + id FROM t",
+        "SELECT -id AS v FROM t ORDER BY v LIMIT 2",
+        "SELECT -id AS v FROM t ORDER BY v + 0 LIMIT 2",
+        "SELECT DISTINCT ON (k) id FROM t ORDER BY k, v DESC",
+        "SELECT k, e, grouping(k, e), count(DISTINCT v), median(v) FROM t GROUP BY ROLLUP (k, e)",
+        "SELECT k, sum(v) AS s FROM t GROUP BY k QUALIFY rank() OVER (ORDER BY s) < 3 ORDER BY max(v) LIMIT 1",
+        "SELECT k, sum(v) / (SELECT sum(v) FROM t) FROM t GROUP BY k",
+        "SELECT range, n FROM range(5) LEFT JOIN (SELECT k, count(*) AS n FROM t GROUP BY k) ON k = range",
     ],
 )
 def test_it_means_what_its_query_means(session, sql):
@@ -59,24 +72,15 @@ def test_it_means_what_its_query_means(session, sql):
 @pytest.mark.parametrize(
     ("sql", "construct"),
     [
-        ("SELECT t.id FROM t LEFT JOIN u USING (k)", "LEFT JOIN"),
+        ("SELECT t.id FROM t FULL JOIN u USING (k)", "FULL JOIN"),
         ("SELECT t.id FROM t ASOF JOIN u USING (k)", "ASOF JOIN"),
-        ("SELECT id FROM t WHERE k IN (SELECT k FROM u)", "a subquery"),
-        ("SELECT id FROM (FROM t)", "a subquery"),
-        ("SELECT k FROM t UNION ALL SELECT k FROM u", "UNION"),
-        ("WITH c AS (FROM t) FROM c", "WITH"),
-        ("SELECT rank() OVER (ORDER BY v) FROM t", "a window function"),
-        ("SELECT id FROM t ORDER BY id", "ORDER BY"),
-        ("SELECT id FROM t LIMIT 1", "LIMIT"),
-        ("SELECT DISTINCT ON (k) id FROM t", "DISTINCT ON"),
-        ("SELECT k, count(*) FROM t GROUP BY ROLLUP (k)", "ROLLUP"),
-        ("SELECT count(DISTINCT k) FROM t", "count() with DISTINCT"),
-        ("SELECT median(v) FROM t", "the aggregate median()"),
-        ("SELECT avg(i) FROM t", "INTERVAL"),
+        ("SELECT sum(v) FROM t WHERE k IN (SELECT k FROM u)", "a subquery in a filter"),
+        ("SELECT count(*) FROM t WHERE v < day(now())", "now() in a filter"),
+        ("SELECT sum(v * day(current_date)) FROM t", "current_date"),
+        ("SELECT count(*) FROM (FROM t LIMIT 1)", "LIMIT"),
+        ("SELECT count(*) FROM t LEFT JOIN (SELECT k, 1 FROM u) USING (k)", "computed columns"),
+        ("WITH RECURSIVE c AS (SELECT k FROM t UNION FROM c) FROM c", "recursive"),
         ("SELECT id FROM t WHERE random() < 0.5", "random()"),
-        ("SELECT id, now() FROM t", "now()"),
-        ("SELECT id, current_date FROM t", "current_date"),
-        ("SELECT unnest([k, v]) FROM t", "unnest()"),
         ("SELECT v.sum() FROM t", "write sum("),
         ("SELECT t FROM t", "whole row"),
         ("SELECT max(COLUMNS('k')) FROM t", "COLUMNS"),
@@ -96,7 +100,7 @@ def test_what_cannot_be_maintained_is_refused_by_name(database, session, sql, co
 
 def test_names_mean_what_they_mean_in_a_view(database, session):
     rows(session, "CREATE SCHEMA s", "CREATE TABLE s.t AS SELECT 7 AS v", "CREATE VIEW s.u AS SELECT 1 AS k")
-    with pytest.raises(Error, match="not a table"):
+    with pytest.raises(Error, match="without a table"):
         create(session, "s.m", "SELECT k FROM u")
     rows(session, "SET search_path = 's'")
     create(session, "m", "SELECT sum(v) AS total FROM t")

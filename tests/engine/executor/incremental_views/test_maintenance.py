@@ -36,7 +36,9 @@ def session(database, monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
     monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.2)
     monkeypatch.setattr(jobs, "_COMPACTION_S", 0.2)
-    return fill(database.session())
+    session = fill(database.session())
+    rows(session, "SET view_rewrite = off")
+    return session
 
 
 @pytest.mark.sql

@@ -1,0 +1,106 @@
+"""This module deletes a batch of expired rows, and first adds them to the table's rollups.
+
+It runs in the job's transaction, so a row is always either in its table or in all the rollups.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..access.roles import RELATION
+from ..catalog.capture import Key, rollups_of
+from ..catalog.model import Table
+from ..catalog.table_options import TableOptions
+from ..errors import OperationalError, ProgrammingError
+from ..executor.derived_tables import ROLLING_UP
+from ..gateway.shards.names import user_table
+from ..parser.edits import Edit, edited
+from ..parser.mentions import references_in
+from ..parser.references import Sort
+from ..types import quote_identifier, quote_string
+
+if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
+    from ..gateway.services.cluster import PrimarySession
+
+_MERGED = 'temp."merged rollup"'
+_MIN_UNMERGED_ROWS = 1000
+
+
+def expire(
+    gateway: Gateway, session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
+) -> int:
+    """Delete a batch of the oldest expired rows and their ties, and return how many. Raises errors.Error."""
+    if (condition := _batch_condition(session, table, options, batch_rows)) is None:
+        return 0
+    name, rollups = user_table(table), rollups_of(gateway.catalog, table.key)
+    for key, rollup in rollups.items():
+        _check_owner(gateway, table, key)
+        session.execute("SET row_security = off")  # Rows that a policy hides would expire uncounted.
+        _merge_if_doubled(gateway, session, key, rollup)
+    if rollups:
+        session.execute(f"LOCK TABLE {name}")
+    for key, rollup in rollups.items():
+        edits = (
+            Edit(one.start, one.end, f"(SELECT * FROM {name} WHERE {condition})")
+            for one in references_in(rollup.rollup_query).names
+            if one.sort is Sort.RELATION
+            and (found := gateway.find_listed(one.name))
+            and found.key == table.key
+        )
+        session.execute(
+            f"INSERT INTO {_name(key)} SELECT * FROM ({edited(rollup.rollup_query, edits)}\n) AS {ROLLING_UP}"
+        )
+    count = session.execute(f"DELETE FROM {name} WHERE {condition}").rowcount
+    if rollups_of(gateway.catalog, table.key) != rollups:
+        raise OperationalError(
+            f'the rollups of table "{table.name}" changed while its rows expired', sqlstate="40001"
+        )
+    return count
+
+
+def _batch_condition(
+    session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
+) -> str | None:
+    name, column = user_table(table), quote_identifier(options.ttl_column)
+    kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
+    cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
+    if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
+        local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)
+        cutoff = f"CAST(least({local}) AS {kind})"
+    oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {batch_rows}"
+    ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
+    return None if last is None else f"{column} <= CAST({quote_string(last)} AS {kind})"
+
+
+def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:
+    """Refuse to run the query of another role with the privileges of the table's owner."""
+    access = gateway.catalog.access
+    owner = access.owners.get((RELATION, *rollup), "")
+    if owner and not access.owns(owner, (RELATION, *table.key)):
+        raise ProgrammingError(
+            f'rows of "{table.name}" cannot expire until its rollup table "{rollup[1]}" has the same owner',
+            sqlstate="42501",
+        )
+
+
+def _merged_sizes(_gateway: Gateway) -> dict[Key, int]:
+    """A database remembers how many rows each rollup table had after its last merge."""
+    return {}
+
+
+def _merge_if_doubled(gateway: Gateway, session: PrimarySession, key: Key, rollup: TableOptions) -> None:
+    """Combine the rows that several batches have added for one group, at an amortized constant cost for each."""
+    name, sizes = _name(key), gateway.shared(_merged_sizes)
+    ((size,),) = session.execute(f"SELECT count(*) FROM {name}").fetchall()
+    if size < 2 * sizes.get(key, 0) + _MIN_UNMERGED_ROWS:
+        return
+    session.execute(f"LOCK TABLE {name}")
+    merged = f"SELECT {rollup.rollup_merge}\nFROM {name} AS {ROLLING_UP} GROUP BY ALL"
+    session.execute(f"CREATE OR REPLACE TEMP TABLE {_MERGED} AS {merged}")
+    session.execute(f"DELETE FROM {name}")
+    sizes[key] = session.execute(f"INSERT INTO {name} FROM {_MERGED}").rowcount
+
+
+def _name(key: Key) -> str:
+    return ".".join(map(quote_identifier, key))

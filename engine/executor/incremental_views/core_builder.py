@@ -1,0 +1,227 @@
+"""This module collects what a SELECT needs stored, or looks that up in an existing core.
+
+Defining a view and answering a query from one thus take the same steps. What cannot be stored or found is refused
+(0A000).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from ...errors import NotSupportedError
+from ...gateway.collations import Collations
+from ...gateway.columns import described_columns
+from ...gateway.shards.names import user_table
+from ...parser.determinism import FUNCTIONS, TYPES
+from ...types import Column, quote_identifier
+from .definition import Aggregate, Core, Input, Source
+from .flattening import FlatSelect, has_columns, is_column
+from .syntax import Node, all_of, arguments, function_name, nodes, obstacle, refusal, replaced, signature
+from .time_buckets import ZONED, from_bucket
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...gateway.gateway import Gateway
+
+GROUPS = '"view groups"'
+"""This is the alias of a core's rows in the SELECT that reads them."""
+
+_RESERVED = re.compile(r"(?i)delta (?:id|weight)")
+_TIME = re.compile(r"DATE|TIMESTAMP[A-Z_ ]*")
+
+
+class CoreBuilder:
+    """A builder names the stored columns for one SELECT. Given a core, it adds none."""
+
+    def __init__(self, select: FlatSelect, core: Core | None, *, is_utc: bool) -> None:
+        self.select = select
+        self.keys = [*core.keys] if core else []
+        self._arguments = [*core.arguments] if core else []
+        self._aggregates = [*core.aggregates] if core else []
+        self._value_sets = [*core.value_sets] if core else []
+        self._core = core
+        self._is_utc = is_utc
+        self._expressions: dict[str, Node] = {}
+        self._conditions = [one for one in select.conditions if self._is_stored(one)]
+        self.other_conditions = [one for one in select.conditions if not self._is_stored(one)]
+        """These are left to the reader."""
+
+    def find_key(self, expression: Node) -> str | None:
+        """Return the key that stores an expression, if any."""
+        wanted = signature(expression)
+        return next((one.name for one in self.keys if one.signature == wanted), None)
+
+    def add_key(self, expression: Node) -> None:
+        """Store an expression as a key, unless the core is given."""
+        if self._core is None and has_columns(expression) and self.find_key(expression) is None:
+            self.keys.append(self._input(f"k{len(self.keys)}", expression))
+
+    def over_keys(self, expression: Node) -> Node | None:
+        """Return an expression in terms of the keys, or None if it may differ within a group."""
+
+        def stored(node: Node) -> Node | None:
+            if not has_columns(node):
+                return node
+            if (key := self._qualified_key(node)) is not None:
+                return self.select.parser.expression(key)
+            return from_bucket(self.select, node, self._qualified_key, is_utc=self._is_utc)
+
+        found: Node = replaced(expression, stored)
+        return None if has_columns(found) else found
+
+    def argument(self, expression: Node) -> Input:
+        """Return the input that gives an expression to aggregates."""
+        wanted = signature(expression)
+        if (found := next((one for one in self._arguments if one.signature == wanted), None)) is None:
+            self._arguments.append(found := self._input(f"a{len(self._arguments)}", expression))
+        return found
+
+    def aggregate(self, wanted: Aggregate) -> str:
+        """Return the column that stores a partial aggregate."""
+        if wanted not in self._aggregates:
+            self._check_may_add()
+            self._aggregates.append(wanted)
+        return f"s{self._aggregates.index(wanted)}"
+
+    def value_set(self, expressions: Sequence[Node]) -> tuple[int, Sequence[Input]]:
+        """Return the part that counts each combination of some values, and its columns."""
+        for part, inputs in enumerate(self._value_sets, 1):
+            if [one.signature for one in inputs] == [*map(signature, expressions)]:
+                return part, inputs
+        self._check_may_add()
+        first = sum(map(len, self._value_sets))
+        self._value_sets.append(
+            tuple(self._input(f"v{at}", one) for at, one in enumerate(expressions, first))
+        )
+        return len(self._value_sets), self._value_sets[-1]
+
+    def finish(self, gateway: Gateway, *, is_grouped: bool) -> Core:
+        """Return the core with all that was asked for."""
+        if self._core is not None:
+            return self._core
+        select, joins = self.select, [*self.select.left_joins.values()]
+        if found := obstacle(joins):
+            raise refusal(f"{found} in a LEFT JOIN")
+        if not all(one.is_invertible for one in self._aggregates):
+            self._add_bounds()
+        computed = [one for one in self._expressions.values() if not is_column(one)]
+        return Core(
+            tuple(self._sources(gateway)),
+            self._all_of([one for one in self._conditions if self._join_of(one) is None]),
+            tuple(self.keys),
+            tuple(self._arguments),
+            tuple(self._aggregates),
+            tuple(self._value_sets),
+            is_grouped,
+            self._is_zoned([computed, self._conditions, joins]),
+            select.join_signature,
+            frozenset(map(signature, self._conditions)),
+        )
+
+    def _qualified_key(self, expression: Node) -> str | None:
+        key = self.find_key(expression)
+        return key and f"{GROUPS}.{key}"
+
+    def _is_stored(self, condition: Node) -> bool:
+        return (
+            signature(condition) in self._core.condition_signatures if self._core else not obstacle(condition)
+        )
+
+    def _check_may_add(self) -> None:
+        if self._core is not None:
+            raise refusal("a value that it does not store")
+
+    def _input(self, name: str, expression: Node) -> Input:
+        self._check_may_add()
+        if found := obstacle(expression):
+            raise refusal(f"{found} in GROUP BY or inside an aggregate")
+        self._expressions[name] = expression
+        return Input(
+            name, self.select.type_of(expression), self.select.parser.sql(expression), signature(expression)
+        )
+
+    def _add_bounds(self) -> None:
+        """Store the range of a time by which rows are grouped. With it, zone maps find the rows of a dirty group."""
+        for node in filter(is_column, nodes([self._expressions[one.name] for one in self.keys])):
+            if _TIME.fullmatch(self.select.type_of(node)):
+                time = self.argument(node)
+                self._aggregates += [
+                    Aggregate(one, time.name, time.type, is_bound=True) for one in ("min", "max")
+                ]
+                return
+
+    def _all_of(self, conditions: Sequence[Node]) -> str:
+        return all_of([*map(self.select.parser.sql, conditions)])
+
+    def _join_of(self, condition: Node) -> str | None:
+        """Return the table whose inner join takes a condition, or None if it belongs in WHERE."""
+        used = {one["column_names"][0] for one in nodes(condition) if is_column(one)}
+        aliases = [alias for alias in self.select.tables if alias in used]
+        return aliases[-1] if aliases[1:] and aliases[-1] not in self.select.left_joins else None
+
+    def _sources(self, gateway: Gateway) -> Iterator[Source]:
+        select = self.select
+        every = nodes([*self._expressions.values(), self._conditions, *select.left_joins.values()])
+        used = {
+            (select.tables[alias].key, name)
+            for alias, name in (one["column_names"] for one in every if is_column(one))
+        }
+        for alias, table in select.tables.items():
+            columns = tuple(
+                Column(one.name, one.type) for one in table.columns if (table.key, one.name) in used
+            )
+            _check_can_capture(gateway, table, columns)
+            on = select.left_joins.get(
+                alias, [one for one in self._conditions if self._join_of(one) == alias]
+            )
+            yield Source(
+                table,
+                user_table(table),
+                quote_identifier(alias),
+                columns,
+                self._all_of(on),
+                alias in select.left_joins,
+            )
+
+    def _is_zoned(self, expressions: Any) -> bool:
+        """Return whether expressions may compute with the session's time zone."""
+
+        def without_local_time(node: Node) -> Node | None:
+            given = arguments(node) if function_name(node) == "timezone" else []
+            is_local = len(given) == 2 and is_column(given[1]) and self.select.type_of(given[1]) == ZONED
+            return (
+                self.select.parser.expression("CAST(NULL AS TIMESTAMP)")
+                if is_local and not self._is_zoned(given[0])
+                else None
+            )
+
+        return any(map(self._may_have_zone, nodes(replaced(expressions, without_local_time))))
+
+    def _may_have_zone(self, node: Node) -> bool:
+        if node.get("class") == "TYPE":
+            return node["type_name"].upper() not in TYPES or node["type_name"].upper().endswith("TZ")
+        name = function_name(node)
+        if not is_column(node) and (
+            not name or node["is_operator"] or (name in FUNCTIONS and "strptime" not in name)
+        ):
+            return False
+        with suppress(NotSupportedError):  # Inside a lambda it does not bind alone.
+            return "TIME ZONE" in self.select.type_of(node)
+        return True
+
+
+def _check_can_capture(gateway: Gateway, table: Table, columns: Sequence[Column]) -> None:
+    described = described_columns(gateway, table)
+    for column in columns:
+        if column.name in described.generated:
+            raise refusal(f'the generated column "{column.name}"')
+        if "VARIANT" in column.type or _RESERVED.fullmatch(column.name):
+            raise refusal(f'the column "{column.name}", whose name is reserved or whose type is VARIANT')
+    if described.like:
+        raise refusal(f'table "{table.name}", which has aggregate states')
+    collations = Collations(gateway.asking, lambda: gateway.catalog.grouped)
+    if any("VARCHAR" in one.type for one in columns) and collations.has(table):
+        raise refusal(f'text columns of table "{table.name}", which has a collation')

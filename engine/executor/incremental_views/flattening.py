@@ -1,0 +1,267 @@
+"""This module reduces the FROM and WHERE of a SELECT to a list of tables and conditions, and resolves its names.
+
+Subqueries that only filter, project and join are merged in. A resolved column is `"table #n"."column"`, whatever the
+query calls it, so the expressions of two queries can be compared. Anything else is refused (0A000).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import field, replace
+from typing import TYPE_CHECKING, Any
+
+from ...gateway.shards.names import user_table
+from ...lazy import dataclass
+from ...parser.duckdb_tree import name_in
+from ...types import Column, quote_identifier
+from .syntax import (
+    CLOCK_VALUES,
+    Node,
+    Parser,
+    column_names,
+    conjuncts,
+    function_name,
+    is_aggregate,
+    nodes,
+    obstacle,
+    refusal,
+    replaced,
+    signature,
+)
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...gateway.gateway import Gateway
+
+Named = list[tuple[str, Node]]
+"""These are columns, each with its name and its resolved expression."""
+
+_SOURCE_ALIAS = re.compile(r" #\d+\Z")
+_NAMING_FIELDS = frozenset({"struct_pack", "struct_insert", "struct_update", "union_value"})
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """A scope has the names that an expression can use: the columns of `*`, those of each relation, and aliases."""
+
+    columns: Named
+    relations: Mapping[str, Named]
+    aliases: Mapping[str, Node] = field(default_factory=dict)
+
+
+def is_column(node: Node) -> bool:
+    """Return whether a node is a resolved column."""
+    names = column_names(node)
+    return len(names) == 2 and _SOURCE_ALIAS.search(names[0]) is not None
+
+
+def has_columns(expression: Any) -> bool:
+    """Return whether a resolved expression reads a table."""
+    return any(map(is_column, nodes(expression)))
+
+
+def is_grouped(select: Node) -> bool:
+    """Return whether a SELECT has GROUP BY, HAVING or aggregates."""
+    if select["group_sets"] or select["having"] or any(map(is_aggregate, nodes(select))):
+        return True
+    items = list(nodes(select["select_list"]))
+    return select["aggregate_handling"] == "FORCE_AGGREGATES" and any(
+        one.get("class") in ("COLUMN_REF", "STAR") for one in items
+    )
+
+
+class FlatSelect:
+    """This is one SELECT of an inlined query. `items` is its resolved select list, with stars expanded."""
+
+    def __init__(self, gateway: Gateway, parser: Parser, select: Node) -> None:
+        self.parser = parser
+        self.tables: dict[str, Table] = {}
+        self.conditions: list[Node] = []
+        self.left_joins: dict[str, list[Node]] = {}
+        """This has the ON conditions of each table that is the right side of a LEFT JOIN."""
+        self._gateway = gateway
+        self.scope, self.items = self._select(select)
+
+    @property
+    def join_signature(self) -> frozenset[object]:
+        """This is equal for two selects only if they have the same rows before their `conditions`."""
+        tables = ((alias, table.key) for alias, table in self.tables.items())
+        joins = ((alias, frozenset(map(signature, on))) for alias, on in self.left_joins.items())
+        return frozenset([*tables, *joins])
+
+    def selecting(self, listed: str) -> str:
+        """Return a query of resolved expressions, for binding them."""
+        tables = (f"{user_table(table)} AS {quote_identifier(alias)}" for alias, table in self.tables.items())
+        return f"SELECT {listed} FROM {', '.join(tables)}"
+
+    def column(self, node: Node) -> Column:
+        """Return the column of a table for which a resolved column stands."""
+        alias, name = node["column_names"]
+        return next(one for one in self.tables[alias].columns if one.name == name)
+
+    def type_of(self, expression: Node) -> str:
+        """Return the type of a resolved expression."""
+        if is_column(expression):
+            return self.column(expression).type
+        return self.parser.describe(self.selecting(self.parser.sql(expression)))[0].type
+
+    def resolve(self, part: Any, scope: Scope, bound: frozenset[str] = frozenset()) -> Any:
+        """Resolve the names in expressions. A column hides an alias. `bound` has the parameters of enclosing
+        lambdas."""
+
+        def resolved(node: Node) -> Node | None:
+            if node["class"] in ("STAR", "POSITIONAL_REFERENCE"):
+                raise refusal("COLUMNS, a positional reference, or * inside an expression")
+            if node["class"] == "LAMBDA" and node["syntax_type"] == "LAMBDA_KEYWORD":
+                names = (name for one in nodes(node["lhs"]) for name in column_names(one))
+                return node | {"expr": self.resolve(node["expr"], scope, bound.union(names))}
+            if function_name(node) and name_in(node)[1:] and _find(scope.columns, name_in(node)[0]):
+                raise refusal(f"the call {'.'.join(name_in(node))}()")
+            if function_name(node) in _NAMING_FIELDS:
+                return node | {"arguments": self.resolve(_with_field_names(node), scope, bound)}
+            if not column_names(node) or column_names(node)[0] in bound:
+                return None
+            return self._column(node, scope)
+
+        return replaced(part, resolved)
+
+    def _column(self, node: Node, scope: Scope) -> Node:
+        names = node["column_names"]
+        bare = _find(scope.columns, names[0]) or scope.aliases.get(names[0].lower())
+        for at in range(min(len(names) - 1, 3)):  # A database and a schema may precede the relation.
+            if found := _find(scope.relations.get(names[at].lower(), []), names[at + 1]):
+                if at and (bare or names[0].lower() in scope.relations):
+                    raise refusal(f'the ambiguous name "{".".join(names)}"')
+                return self._field(found, names[at + 2 :])
+        if (
+            names[0].lower() in scope.relations
+            and not _find(scope.columns, names[0])
+            and not (bare or names[1:])
+        ):
+            raise refusal(f'the whole row "{names[0]}"')
+        if bare is not None:
+            return self._field(bare, names[1:])
+        if names[0].lower() not in CLOCK_VALUES:
+            raise refusal(f'"{".".join(names)}", which is not a column of its tables')
+        return node
+
+    def _field(self, value: Node, path: Sequence[str]) -> Node:
+        for name in path:
+            extract = self.parser.expression(f"(c).{quote_identifier(name)}")
+            value = extract | {"children": [value | {"alias": ""}, extract["children"][1]]}
+        return value
+
+    def _select(self, select: Node) -> tuple[Scope, Named]:
+        aliases: dict[str, Node] = {}
+        scope, items = replace(self._from(select["from_table"]), aliases=aliases), list[tuple[str, Node]]()
+        for item in select["select_list"]:
+            if item["class"] == "STAR" and not item["columns"]:
+                items += self._star(item, scope)
+                continue
+            items.append((item["alias"] or item.get("column_names", [""])[-1], self.resolve(item, scope)))
+            if item["alias"]:
+                aliases[item["alias"].lower()] = items[-1][1]
+        self.conditions += conjuncts(self.resolve(select["where_clause"], scope))
+        return scope, items
+
+    def _star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
+        relation = star["relation_name"]
+        columns = scope.relations.get(relation.lower()) if relation else scope.columns
+        if columns is None:
+            value = self._column(self.parser.column(relation), scope)
+            fields = self.parser.describe(self.selecting(f"unnest({self.parser.sql(value)})"))
+            columns = [(one.name, self._field(value, [one.name])) for one in fields]
+
+        def means(listed: Node, name: str, value: Node) -> bool:
+            own = scope.relations.get(listed["table"].lower())
+            return listed["column"].lower() == name.lower() and (own is None or _find(own, name) is value)
+
+        replacements = [(one["key"], self.resolve(one["value"], scope)) for one in star["replace_list"]]
+        excluded = [{"table": "", "column": name} for name in star["exclude_list"]] + star[
+            "qualified_exclude_list"
+        ]
+        for name, value in columns:
+            if not any(means(one, name, value) for one in excluded):
+                renamed = (one["value"] for one in star["rename_list"] if means(one["key"], name, value))
+                yield next(renamed, name), _find(replacements, name) or value
+
+    def _from(self, node: Node) -> Scope:
+        if node["type"] == "JOIN":
+            return self._join(node)
+        if node["type"] == "SUBQUERY":
+            columns = self._subquery(node["subquery"]["node"])
+        elif node["type"] == "BASE_TABLE" and (table := self._gateway.find_listed(name_in(node))):
+            earlier = sum(one.key[1] == table.key[1] for one in self.tables.values())
+            self.tables[alias := f"{table.key[1]} #{earlier}"] = table
+            columns = [(one.name, self.parser.column(alias, one.name)) for one in table.columns]
+        else:
+            raise refusal(
+                "a query without a table"
+                if node["type"] == "EMPTY"
+                else "a table function, VALUES or PIVOT as a source of its rows"
+            )
+        names = node["column_name_alias"]
+        columns = [(names[at] if names[at:] else name, value) for at, (name, value) in enumerate(columns)]
+        relation = node["alias"] or node.get("table_name")
+        return Scope(columns, {relation.lower(): columns} if relation else {})
+
+    def _subquery(self, query: Node) -> Named:
+        if query["type"] != "SELECT_NODE" or query["modifiers"] or query["qualify"] or is_grouped(query):
+            raise refusal("a subquery with UNION, ORDER BY, LIMIT or QUALIFY below its aggregates")
+        _, items = self._select(query)
+        if found := obstacle([value for _, value in items]):
+            raise refusal(f"{found} below its aggregates")
+        names = [name.lower() for name, _ in items if name]
+        if any(
+            name.rpartition("_")[0] in names and names.count(name.rpartition("_")[0]) > 1 for name in names
+        ):
+            raise refusal("a subquery whose duplicate column names hide others")
+        return [(name, self._typed(value)) for name, value in items]
+
+    def _typed(self, value: Node) -> Node:
+        """Cast a literal, which unlike a column would adapt its type to where it is used."""
+        if value["class"] != "CONSTANT":
+            return value
+        return self.parser.expression(f"CAST({self.parser.sql(value)} AS {self.type_of(value)})")
+
+    def _join(self, join: Node) -> Scope:
+        if join["ref_type"] not in ("REGULAR", "CROSS", "NATURAL"):
+            raise refusal(f"{join['ref_type']} JOIN")
+        if join["join_type"] not in ("INNER", "LEFT"):
+            raise refusal(f"{join['join_type']} JOIN")
+        left = self._from(join["left"])
+        table_count, condition_count = len(self.tables), len(self.conditions)
+        right = self._from(join["right"])
+        if left.relations.keys() & right.relations.keys():
+            raise refusal("one alias for two relations")
+        names = (
+            [name for name, _ in right.columns] if join["ref_type"] == "NATURAL" else join["using_columns"]
+        )
+        shared = [name.lower() for name in names if _find(left.columns, name)]
+        columns = left.columns + [one for one in right.columns if one[0].lower() not in shared]
+        scope = Scope(columns, {**left.relations, **right.relations})
+        self.conditions += conjuncts(self.resolve(join["condition"], scope))
+        for name in shared:
+            sides = {"left": _find(left.columns, name), "right": _find(right.columns, name)}
+            self.conditions.append(self.parser.expression("a = b") | sides)
+        if join["join_type"] == "LEFT":
+            if len(self.tables) > table_count + 1 or not all(is_column(value) for _, value in right.columns):
+                raise refusal("a LEFT JOIN to a join or to computed columns")
+            self.left_joins[[*self.tables][-1]] = self.conditions[condition_count:]
+            del self.conditions[condition_count:]
+        return scope
+
+
+def _find(columns: Named, name: str) -> Node | None:
+    return next((value for one, value in columns if one.lower() == name.lower()), None)
+
+
+def _with_field_names(call: Node) -> list[Node]:
+    """Return the arguments of a call that names fields after columns, with these names written out."""
+    given, first = call["arguments"], function_name(call) in ("struct_insert", "struct_update")
+    named = (
+        one | {"name": one["name"] or one["expression"].get("column_names", [""])[-1]}
+        for one in given[first:]
+    )
+    return [*given[:first], *named]

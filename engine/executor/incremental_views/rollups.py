@@ -1,0 +1,100 @@
+"""This module defines views that keep counting the rows which a TTL has deleted.
+
+Such a view is made of ordinary objects. For each core there is a *rollup table*, to which the TTL job adds the partial
+aggregates of the rows that it deletes (`commands/ttl.py`). The view is redefined to merge that table with the same
+aggregates of the remaining rows, and those are maintained like any others. The history is thus user data: nothing
+rebuilds it, and every way of reading or copying the view includes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import count
+from typing import TYPE_CHECKING
+
+from ...access.roles import RELATION
+from ...catalog.capture import Key
+from ...catalog.table_options import TableOptions, set_clause
+from ...errors import NotSupportedError
+from ...gateway.shards.names import user_table
+from ...parser.mentions import references_in
+from ...storage.settings import Settings, without_time
+from ...types import quote_identifier
+from .analysis import analyze
+from .definition import Core, Source, filled
+from .delta_merge import computed, merging_list
+from .inlining import view_of
+from .maintenance import placement
+
+if TYPE_CHECKING:
+    from ...catalog.model import Catalog, Definition
+    from ...gateway.gateway import Gateway
+
+
+def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Settings) -> Iterator[str]:
+    """Yield the DDL that gives a new view its rollup tables. Raises errors.Error."""
+    if changed := without_time(settings):
+        raise _refusal(f"the setting {changed[0][0]}", f"Run RESET {changed[0][0]} first.")
+    definition, queries = analyze(gateway, view, settings, is_rollup=True), {}
+    if _rollup_tables_in(gateway, definition.sql):
+        raise _refusal(
+            "another such view", "Leave the option out: that view counts its expired rows already."
+        )
+    for core, name in zip(definition.cores, _unused_names(gateway.catalog, view), strict=False):
+        source = _expiring_source(gateway.catalog, core)
+        columns = ", ".join(f"{one.name} {one.type}" for one in core.columns)
+        options = TableOptions(
+            rollup_of=source.name, rollup_query=computed(core), rollup_merge=merging_list(core)
+        )
+        yield f"CREATE TABLE {name} ({columns}) {placement(gateway, source.table)}"
+        yield f"ALTER TABLE {name} {set_clause(options.settings)}"
+        if owner := gateway.catalog.access.owners.get((RELATION, *source.table.key)):
+            yield f"ALTER TABLE {name} OWNER TO {quote_identifier(owner)}"
+        queries[core.slot] = f"{options.rollup_query} UNION ALL SELECT * FROM {name}"
+    target = f"{quote_identifier(view.schema)}.{quote_identifier(view.name)}"
+    yield f"CREATE OR REPLACE VIEW {target} AS {filled(definition.sql, queries)}"
+
+
+def rollup_tables(gateway: Gateway, key: Key) -> list[str]:
+    """Return the names of the rollup tables that belong to a view."""
+    catalog, view = gateway.catalog, view_of(gateway.catalog, key)
+    if view is None or not catalog.options[key].keeps_expired:
+        return []
+    return _rollup_tables_in(gateway, view.sql)
+
+
+def _rollup_tables_in(gateway: Gateway, sql: str) -> list[str]:
+    catalog, tables = gateway.catalog, (gateway.find_listed(one.name) for one in references_in(sql).names)
+    return sorted(
+        {user_table(one) for one in tables if one and catalog.options.get(one.key, TableOptions()).rollup_of}
+    )
+
+
+def _expiring_source(catalog: Catalog, core: Core) -> Source:
+    """Return the table whose expired rows stay counted: the one with a TTL, or else the first."""
+    if not core.is_grouped:
+        raise _refusal("a query without aggregates", "Add GROUP BY, or give the table a longer TTL.")
+    if core.is_zoned:
+        raise _refusal(
+            "the session's time zone, since expired rows cannot be grouped again",
+            "Name a zone, as in date_trunc('day', created AT TIME ZONE 'UTC').",
+        )
+    source, *others = [
+        one for one in core.sources if catalog.options.get(one.table.key, TableOptions()).ttl
+    ] or core.sources[:1]
+    if others or source.is_left_joined or [one.name for one in core.sources].count(source.name) > 1:
+        raise _refusal(
+            "this join",
+            "Only one of its tables may have a TTL. Join that table once, and not to the right of LEFT JOIN.",
+        )
+    return source
+
+
+def _unused_names(catalog: Catalog, view: Definition) -> Iterator[str]:
+    for name in (f"{view.name}_expired{at or ''}" for at in count()):
+        if (RELATION, view.schema.lower(), name.lower()) not in catalog.objects():
+            yield f"{quote_identifier(view.schema)}.{quote_identifier(name)}"
+
+
+def _refusal(construct: str, hint: str) -> NotSupportedError:
+    return NotSupportedError(f"a view with keep_expired cannot use {construct}", hint=hint)

@@ -1,0 +1,187 @@
+"""This module rewrites one SELECT so that it reads a core in place of its tables.
+
+The SELECT keeps its clauses and groups the stored rows again. DuckDB thus evaluates coarser groups, ROLLUP, HAVING,
+windows, ORDER BY and LIMIT as it would have. What the core cannot answer is refused (0A000).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from .aggregates import AggregateRewriter
+from .core_builder import GROUPS, CoreBuilder
+from .flattening import has_columns, is_column, is_grouped
+from .syntax import (
+    Node,
+    all_of,
+    column_names,
+    is_aggregate,
+    literal,
+    nodes,
+    obstacle,
+    refusal,
+    replaced,
+    signature,
+)
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from .definition import Core
+
+
+class SelectRewriter:
+    """A rewriter serves one SELECT. Without `has_unique_rows`, the stored rows of a group may be only partly merged."""
+
+    def __init__(self, select: Node, builder: CoreBuilder, *, has_unique_rows: bool) -> None:
+        self._select = select
+        self._builder = builder
+        self._flat = builder.select
+        self._parser = builder.select.parser
+        self._items = [value for _, value in self._flat.items]
+        self._is_grouped = is_grouped(select) or self._is_distinct()
+        self._groups = self._grouping()
+        for one in self._groups if self._is_grouped else [one for one in self._items if not obstacle(one)]:
+            builder.add_key(one)
+        self._group_sql = [self._parser.sql(self._over_keys(one)) for one in self._groups]
+        is_single = not select["group_sets"][1:]
+        has_all_keys = {one.name for one in builder.keys} <= {*map(builder.find_key, self._groups)}
+        self._aggregates = AggregateRewriter(
+            builder,
+            self._group_sql if is_single else None,
+            has_unique_values=has_unique_rows and is_single and has_all_keys,
+        )
+
+    def rewrite(self, gateway: Gateway) -> tuple[Node, Core]:
+        """Return the new SELECT, and the core whose slot it reads."""
+        select, parser = self._select, self._parser
+        conditions = [parser.sql(self._over_keys(one)) for one in self._builder.other_conditions]
+        items = [self._group_column(one) or self._stored(one) for one in self._items]
+        clauses = {
+            "having": replaced(select["having"], self._in_having),
+            "qualify": self._stored(self._resolve(select["qualify"])),
+            "modifiers": replaced(select["modifiers"], self._in_modifier),
+        }
+        if len(columns := parser.describe(parser.query_sql(select))) != len(items):
+            raise refusal("an expression that gives several columns")
+        for node in nodes([items, clauses, self._builder.other_conditions]):
+            if "subquery" in node:  # A correlated subquery would lose its tables.
+                parser.describe(parser.query_sql(node["subquery"]["node"]))
+        core = self._builder.finish(gateway, is_grouped=self._is_grouped)
+        return select | clauses | {
+            "select_list": [one | {"alias": column.name} for one, column in zip(items, columns, strict=True)],
+            "from_table": parser.relation(self._source(core, conditions)),
+            "where_clause": None,
+            "group_expressions": [*map(self._group_column, self._groups)],
+            "group_sets": select["group_sets"] or [[*range(len(self._groups))]] * self._is_grouped,
+            "aggregate_handling": "STANDARD_HANDLING",
+        }, core
+
+    def _is_distinct(self) -> bool:
+        """Return whether the SELECT is a DISTINCT that is equal to grouping by all its columns."""
+        modifiers = self._select["modifiers"]
+        if (
+            all(one.get("distinct_on_targets") != [] for one in modifiers)
+            or self._select["qualify"]
+            or obstacle(self._items)
+        ):
+            return False
+        orders = [order["expression"] for one in modifiers for order in one.get("orders", ())]
+        listed = {*map(signature, self._items)}
+        return all(self._output(one) or signature(self._resolve(one)) in listed for one in orders)
+
+    def _grouping(self) -> list[Node]:
+        select = self._select
+        if not is_grouped(select):
+            return self._items if self._is_grouped else []
+        if select["aggregate_handling"] == "FORCE_AGGREGATES":
+            listed = [
+                one for one in self._items if has_columns(one) and not any(map(is_aggregate, nodes(one)))
+            ]
+            if not listed and not any(map(is_aggregate, nodes(self._items))):
+                raise refusal("GROUP BY ALL without columns or aggregates")
+            return listed
+        positions = {str(at): one for at, one in enumerate(self._items, 1)}
+        return [
+            positions.get(literal(one, "INTEGER")) or self._resolve(one)
+            for one in select["group_expressions"]
+        ]
+
+    def _resolve(self, part: Any) -> Any:
+        return self._flat.resolve(part, self._flat.scope)
+
+    def _over_keys(self, expression: Node) -> Node:
+        found = self._builder.over_keys(expression)
+        if found is None and not self._is_grouped:
+            for column in filter(is_column, nodes(expression)):
+                self._builder.add_key(column)
+            found = self._builder.over_keys(expression)
+        if found is None:
+            raise refusal(
+                f"{obstacle(expression)} in a filter that splits its groups",
+                "Filter on an expression of the GROUP BY, such as date_trunc('day', created) > now() - INTERVAL 7 DAY.",
+            )
+        return found
+
+    def _group_column(self, expression: Node) -> Node | None:
+        wanted = signature(expression)
+        found = (at for at, one in enumerate(self._groups) if signature(one) == wanted)
+        return next((self._parser.expression(f"{GROUPS}.g{at}") for at in found), None)
+
+    def _stored(self, part: Any) -> Any:
+        """Translate resolved expressions that are evaluated after grouping."""
+
+        def stored(node: Node) -> Node | None:
+            if not self._is_grouped:
+                return self._over_keys(node)
+            if is_aggregate(node):
+                return self._parser.expression(self._aggregates.rewrite(node))
+            found = self._group_column(node)
+            if found is None and is_column(node):
+                raise refusal(f'"{node["column_names"][1]}" outside of its GROUP BY and its aggregates')
+            if found is not None and not has_columns(node) and self._select["group_sets"][1:]:
+                raise refusal("a constant in a grouping set")
+            return found if has_columns(node) else None
+
+        return replaced(part, stored)
+
+    def _in_having(self, node: Node) -> Node | None:
+        """Translate a part of HAVING, where an alias hides a column that is neither grouped nor aggregated."""
+        resolved, names = self._resolve(node), column_names(node)
+        is_grouping = has_columns(resolved) and self._group_column(resolved) is not None
+        if not (names or is_grouping or is_aggregate(node) or node["class"] == "LAMBDA"):
+            return None
+        aliased = None if is_grouping or len(names) != 1 else self._flat.scope.aliases.get(names[0])
+        found: Node = self._stored(aliased or resolved)
+        return found
+
+    def _output(self, node: Node) -> Node | None:
+        """Return a position in the select list, or ALL, if that is what an expression of ORDER BY means."""
+        if node["class"] == "CONSTANT" or (node["class"] == "STAR" and node["columns"] and not node["expr"]):
+            return node
+        if node["class"] == "COLLATE":
+            raise refusal("COLLATE in ORDER BY")
+        names = column_names(node)
+        found = [at for at, (name, _) in enumerate(self._flat.items) if (name.lower(),) == names]
+        if len({signature(self._items[at]) for at in found}) > 1:
+            raise refusal(f'ORDER BY "{names[0]}", which is the name of several columns')
+        return self._parser.expression(str(found[0] + 1)) if found else None
+
+    def _in_modifier(self, node: Node) -> Node:
+        found: Node = self._output(node) or self._stored(self._resolve(node))
+        return found
+
+    def _source(self, core: Core, conditions: Sequence[str]) -> str:
+        """Return the FROM clause, which gives the stored rows with their grouping values."""
+        aggregates, columns = self._aggregates, "*, 0 AS copy"
+        if core.value_sets:
+            conditions = [*conditions, f"part IN ({', '.join(map(str, sorted(aggregates.parts or [0])))})"]
+        if repeated := aggregates.repeated_parts if self._is_grouped else {0}:
+            case = f"CASE WHEN part IN ({', '.join(map(str, sorted(repeated)))})"
+            columns = (
+                f"* REPLACE ({case} THEN 1 ELSE n END AS n), unnest(range({case} THEN n ELSE 1 END)) AS copy"
+            )
+        rows = f"SELECT {columns} FROM {core.slot} AS {GROUPS} WHERE {all_of(conditions)}"
+        added = [f"{sql} AS g{at}" for at, sql in enumerate(self._group_sql)]
+        added += [f"{sql} AS {name}" for sql, name in aggregates.windows.items()]
+        return f"(SELECT {', '.join(['*', *added])} FROM ({rows}) AS {GROUPS}) AS {GROUPS}"

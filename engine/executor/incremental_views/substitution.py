@@ -1,0 +1,198 @@
+"""This module puts the slots of cores into a query, wherever its session can read their stored rows.
+
+That is where it reads an incremental view, also through other views, and where a core answers one of its SELECTs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ...access.roles import RELATION
+from ...catalog.capture import Key
+from ...errors import DataError, NotSupportedError, ProgrammingError
+from ...parser.bodies import qualified, view_query
+from ...parser.isolation import Isolation
+from ...parser.lexer import Lexeme
+from ...parser.references import Reference, Sort
+from ...parser.statement import Statement
+from ...parser.text_cache import by_text
+from ...planner.mergeable import AGGREGATES
+from ...transactions.transactions import tables_of
+from ...types import Parameters, quote_identifier
+from ..uncommitted_ddl import used_names
+from .analysis import match
+from .definition import ViewDefinition
+from .inlining import view_of
+from .storage import CoreStorage, IncrementalViews
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+cached_statement = by_text(Statement)
+
+_BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
+_REDUCING = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
+_WORD = re.compile(r"[a-z_]\w+")
+_LONGEST_MATCHED = 50_000
+_MAX_EXPANSIONS = 64
+
+
+def may_aggregate(sql: str) -> bool:
+    """Return whether a text may have a SELECT that a core answers, without parsing it."""
+    return len(sql) <= _LONGEST_MATCHED and not _REDUCING.isdisjoint(_WORD.findall(sql.lower()))
+
+
+class Substitution:
+    """A substitution rewrites one query, and collects the `cores` by slot and the `views` that it then reads."""
+
+    def __init__(self, context: Context) -> None:
+        self.cores: dict[str, CoreStorage] = {}
+        self.views: set[Key] = set()
+        self._context = context
+        self._catalog = context.gateway.catalog
+        self._shared = context.gateway.shared(IncrementalViews)
+        self._expansions = 0
+
+    def with_matches(self, query: str, parameters: Parameters) -> str:
+        """Rewrite the SELECTs of a query that cores answer. The smallest core is likely the one with the fewest
+        keys."""
+        context, views = self._context, self._shared.all()
+        grouped = [(key, one) for key, view in views.items() for one in view.cores if one.core.is_grouped]
+        read = used_names(
+            context, cached_statement(query), {name for _, one in grouped for _, name in one.deltas}
+        )
+        usable = {
+            one.slot: (key, one)
+            for key, one in grouped
+            # Equal intervals stand for each other in a key, but an expression of the query could tell them apart.
+            if all(name in read for _, name in one.deltas)
+            and all("INTERVAL" not in each.type for each in one.core.keys)
+            and self._can_read(one)
+        }
+        if not usable:
+            return query
+        settings = context.connections.transactions.deviating()
+        cache_key = query, repr(parameters), settings, self._catalog.version, *usable
+        try:
+            found = self._shared.matches[cache_key]
+        except KeyError:
+            found = None
+            cores = sorted((one.core for _, one in usable.values()), key=lambda one: len(one.identity))
+            with suppress(DataError, NotSupportedError, ProgrammingError):
+                found = match(context.gateway, query, parameters, settings, cores)
+            self._shared.matches[cache_key] = found
+        if found is None or self._is_hidden(found):
+            return query
+        for slot, (key, storage) in usable.items():
+            if slot in found.sql:
+                self._use(key, [storage])
+        return found.sql
+
+    def with_views(self, query: str) -> str:
+        """Give a query a CTE for each view that it names and that leads to stored rows."""
+        lexemes = cached_statement(query).lexemes
+        if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _BEGINNINGS:
+            return query
+        relations = self._relations(query)
+        bodies = {
+            key: body
+            for key in relations
+            if _is_unambiguous(key, relations, lexemes) and (body := self._body(key))
+        }
+        if not bodies:
+            return query
+        for one in sorted((one for key in bodies for one in relations[key]), key=lambda one: -one.start):
+            if one.name[1:]:
+                query = query[: one.start] + quote_identifier(one.name[-1]) + query[one.end :]
+        ctes = ", ".join(f"{quote_identifier(key[1])} AS ({body}\n)" for key, body in bodies.items())
+        if lexemes[0].upper != "WITH":
+            return f"WITH {ctes} {query}"
+        end = lexemes[lexemes[1].upper == "RECURSIVE"].end
+        return f"{query[:end]} {ctes},{query[end:]}"
+
+    def _body(self, key: Key) -> str | None:
+        """Return the query over stored rows for a view, or None if it has none."""
+        gateway, view = self._context.gateway, view_of(self._catalog, key)
+        if view is None or self._expansions == _MAX_EXPANSIONS:
+            return None
+        if (stored := self._shared.all().get(key)) is not None:
+            if self._is_hidden(stored.definition) or not all(map(self._can_read, stored.cores)):
+                return None
+            self._use(key, stored.cores)
+            return stored.definition.sql
+        self._expansions += 1
+        query, objects = view_query(view.sql), self._catalog.objects()
+        references = cached_statement(query).references
+        for one in references.names:  # Each name must mean the same outside of the view.
+            name = one.name[-1].lower()
+            schemas = {schema for _, schema, other in objects if other == name and schema in ("main", key[0])}
+            is_known = one.name[1:] or (
+                len(schemas) == 1 if one.sort is Sort.RELATION else schemas <= {"main"}
+            )
+            if not is_known or one.in_string or gateway.has_macro(name) or name in self._context.temporaries:
+                return None
+        if references.queries or references.computes_names:
+            return None
+        query = qualified(
+            query, lambda name: key[0] if (RELATION, key[0], name.lower()) in objects else "main"
+        )
+        return None if (body := self.with_views(query)) == query else body
+
+    def _use(self, view: Key, cores: Collection[CoreStorage]) -> None:
+        self.views.add(view)
+        self.cores |= {one.slot: one for one in cores}
+
+    def _relations(self, query: str) -> dict[Key, list[Reference]]:
+        """Return where a query names each relation. One that is not in the database gets an empty schema."""
+        context, found = self._context, dict[Key, list[Reference]]()
+        for one in cached_statement(query).references.names:
+            if one.sort is Sort.RELATION:
+                schema, name = (part.lower() for part in context.gateway.schema_and_name(one.name))
+                is_other = (
+                    one.in_string or name in context.temporaries or context.gateway.is_elsewhere(one.name)
+                )
+                found.setdefault(("" if is_other else schema, name), []).append(one)
+        return found
+
+    def _is_hidden(self, definition: ViewDefinition) -> bool:
+        return not definition.names.isdisjoint(self._context.temporaries)
+
+    def _can_read(self, storage: CoreStorage) -> bool:
+        """Return whether the stored rows of a core are what the session would compute."""
+        transactions, sessions = self._context.connections.transactions, self._context.group_sessions
+        if storage.version is None or storage.relevant(transactions.deviating()) != storage.settings:
+            return False
+        if (transaction := transactions.explicit) is None:
+            return True
+        if transaction.isolation is Isolation.SERIALIZABLE:  # Locks on deltas would keep no writer out.
+            return False
+        has_snapshot = not transaction.isolation.sees_anew or transactions.snapshots.is_held
+        if (
+            has_snapshot or (sessions and sessions.holds_snapshot)
+        ) and storage.version > transaction.catalog_version:
+            return False
+        # Joining a table that the transaction has changed would copy it.
+        written = tables_of(whole for whole, _ in transaction.locked)
+        reads_tables = storage.core.may_be_dirty or len(storage.core.sources) > 1
+        return not reads_tables or not (written & storage.deltas.keys() or (sessions and sessions.changed))
+
+
+def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence[Lexeme]) -> bool:
+    """Return whether a CTE of the view's bare name would stand for it, and for nothing else."""
+    words = [one.upper or one.text for one in lexemes]
+    for at, lexeme in enumerate(lexemes):
+        if lexeme.identifier.lower() == key[1]:
+            before, after = words[at - 1], words[at + 1 : at + 3]
+            may_be_cte = after[:1] in (["("], ["USING"]) or after in (
+                ["AS", "("],
+                ["AS", "NOT"],
+                ["AS", "MATERIALIZED"],
+            )
+            if (may_be_cte and before in ("WITH", "RECURSIVE", ",")) or (
+                before == "." and after[:1] == ["."]
+            ):
+                return False
+    return not any(other != key and other[1] == key[1] for other in relations)

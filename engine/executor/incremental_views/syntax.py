@@ -1,0 +1,188 @@
+"""This module reads, searches and writes DuckDB's syntax trees, so each part means what it means in its query.
+
+Trees are never changed in place, and may therefore share nodes.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from ...errors import NotSupportedError, ProgrammingError
+from ...parser.determinism import STEADY_FUNCTIONS
+from ...parser.parameters import parameters_in
+from ...planner.mergeable import AGGREGATES
+from ...storage import duck
+from ...types import Column, Parameters, Row
+
+Node = dict[str, Any]
+
+CLOCK_VALUES = frozenset({"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"})
+"""The parser takes these for columns."""
+SET_FUNCTIONS = frozenset({"unnest", "generate_subscripts", "regexp_split_to_table"})
+
+_INSIGNIFICANT = frozenset({"alias", "query_location", "query_location_length", "qualified_name"})
+_CASELESS = frozenset({"function_name", "type_name"})
+_NOT_ROW_WISE = {
+    "SUBQUERY": "a subquery",
+    "WINDOW": "a window function",
+    "COLLATE": "COLLATE",
+    "PARAMETER": "a parameter",
+}
+
+
+def refusal(construct: str, hint: str = "") -> NotSupportedError:
+    """Return the error for a construct that cannot be maintained."""
+    return NotSupportedError(
+        f"an incremental materialized view cannot use {construct}",
+        hint=hint
+        or "Move that into the queries that read the view, or use a materialized view with REFRESH EVERY.",
+    )
+
+
+class Parser:
+    """A parser converts between text and trees, and binds queries, on one connection. It raises errors.Error."""
+
+    def __init__(self, connection: duck.Connection, parameters: Parameters = None) -> None:
+        self.connection = connection
+        self._parameters = parameters
+        self._parsed: dict[str, Node] = {}
+        self._described: dict[str, tuple[Column, ...]] = {}
+
+    def query(self, sql: str) -> Node:
+        """Parse a query."""
+        if sql not in self._parsed:
+            tree = duck.syntax_tree(self.connection, sql)
+            if tree["error"]:
+                raise refusal("PIVOT without IN, or another statement than SELECT")
+            self._parsed[sql] = tree["statements"][0]["node"]
+        return self._parsed[sql]
+
+    def expression(self, sql: str) -> Node:
+        """Parse an expression."""
+        node: Node = self.query(f"SELECT {sql}")["select_list"][0]
+        return node
+
+    def relation(self, sql: str) -> Node:
+        """Parse what follows FROM."""
+        node: Node = self.query(f"FROM {sql}")["from_table"]
+        return node
+
+    def column(self, *names: str) -> Node:
+        """Return a column reference."""
+        return self.expression("c") | {"column_names": list(names)}
+
+    def query_sql(self, query: Node) -> str:
+        """Return the text of a query."""
+        tree = json.dumps({"error": False, "statements": [{"node": query, "named_param_map": []}]})
+        return str(duck.rows(self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree])[0][0])
+
+    def sql(self, expression: Node) -> str:
+        """Return the text of an expression, without its alias."""
+        query = self.query("SELECT c") | {"select_list": [expression | {"alias": ""}]}
+        return self.query_sql(query).removeprefix("SELECT ")
+
+    def rows(self, sql: str) -> list[Row]:
+        """Run a statement. One that does not bind has something that was not understood, and is refused."""
+        try:
+            return duck.rows(self.connection, sql, parameters_in(sql, self._parameters))
+        except ProgrammingError as error:
+            raise refusal(f"this form of query: {error.message.splitlines()[0]}") from None
+
+    def describe(self, query: str) -> tuple[Column, ...]:
+        """Return the columns of a query."""
+        if query not in self._described:
+            self._described[query] = tuple(Column(*row[:2]) for row in self.rows(f"DESCRIBE {query}"))
+        return self._described[query]
+
+
+def nodes(part: Any) -> Iterator[Node]:
+    """Yield all nodes of a tree, except those inside its subqueries."""
+    if isinstance(part, dict):
+        yield part
+        part = [one for name, one in part.items() if name != "subquery"]
+    for inner in part if isinstance(part, list) else ():
+        yield from nodes(inner)
+
+
+def replaced(part: Any, replacement: Callable[[Node], Node | None]) -> Any:
+    """Copy a tree, replacing the outermost expressions that have a replacement. Subqueries are not entered."""
+    if isinstance(part, list):
+        return [replaced(one, replacement) for one in part]
+    if not isinstance(part, dict):
+        return part
+    if "class" in part and (new := replacement(part)) is not None:
+        return new | {"alias": part["alias"]}
+    return {name: one if name == "subquery" else replaced(one, replacement) for name, one in part.items()}
+
+
+def signature(part: Any) -> str:
+    """Return a text that is equal for two trees only if they mean the same."""
+    if isinstance(part, list):
+        return f"[{','.join(map(signature, part))}]"
+    if not isinstance(part, dict):
+        return repr(part)
+    if part.get("type") == "COMPARE_EQUAL":
+        return f"({'='.join(sorted(map(signature, (part['left'], part['right']))))})"
+    # The children of a type have the names of its fields as their aliases.
+    named = [one["alias"] for one in part["children"]] if part.get("class") == "TYPE" else []
+    values = (
+        one.lower() if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
+    )
+    return signature([*values, *named])
+
+
+def conjuncts(condition: Node | None) -> list[Node]:
+    """Split a condition at its ANDs."""
+    if condition is not None and condition["type"] == "CONJUNCTION_AND":
+        return [one for child in condition["children"] for one in conjuncts(child)]
+    return [] if condition is None else [condition]
+
+
+def all_of(conditions: Sequence[str]) -> str:
+    """Join conditions with AND."""
+    return " AND ".join(f"({one})" for one in conditions) or "true"
+
+
+def column_names(node: Node) -> tuple[str, ...]:
+    """Return the folded parts of a column reference, and nothing for other nodes."""
+    return tuple(name.lower() for name in node["column_names"]) if node.get("class") == "COLUMN_REF" else ()
+
+
+def function_name(node: Node) -> str:
+    """Return the folded name of a called function or operator, and an empty string for other nodes."""
+    return node["function_name"].lower() if node.get("class") == "FUNCTION" else ""
+
+
+def arguments(node: Node) -> list[Node]:
+    """Return the arguments of a call, and nothing for other nodes."""
+    return [one["expression"] for one in node.get("arguments", ())]
+
+
+def literal(node: Node, *kinds: str) -> str:
+    """Return the text of a literal of one of these kinds, and an empty string for other nodes."""
+    found = node.get("literal") or {}
+    return found["text"] if found.get("kind") in kinds else ""
+
+
+def is_aggregate(node: Node) -> bool:
+    """Return whether a node calls an aggregate function without a window."""
+    return function_name(node) in AGGREGATES
+
+
+def obstacle(expression: Any) -> str:
+    """Name what keeps an expression from being a fixed function of one row, or return an empty string."""
+    for node in nodes(expression):
+        name = function_name(node)
+        if (
+            name
+            and not node["is_operator"]
+            and (name not in STEADY_FUNCTIONS or name in AGGREGATES or name in SET_FUNCTIONS)
+        ):
+            return f"{name}()"
+        if node.get("class") in _NOT_ROW_WISE:
+            return _NOT_ROW_WISE[node["class"]]
+        if (value := ".".join(column_names(node))) in CLOCK_VALUES:
+            return value
+    return ""

@@ -1,0 +1,151 @@
+"""Stored rows are used wherever a view is read or provably answers a query, and nowhere else."""
+
+from __future__ import annotations
+
+import json
+from datetime import datetime
+
+import pytest
+
+from duckraft.engine.commands import jobs
+from duckraft.engine.errors import Error
+from duckraft.engine.gateway.services.sessions import Client
+
+from .model import create, is_stored, rows, texts_of, without_rewrite
+
+pytestmark = pytest.mark.sql
+
+
+def fill(session):
+    rows(
+        session,
+        "CREATE TABLE t AS SELECT range AS id, range % 3 AS k, range % 7 AS v,"
+        " TIMESTAMP '2026-01-30' + to_minutes(range * 25) AS ts FROM range(200)",
+        "CREATE VIEW positive AS SELECT k AS kind, v, ts FROM t WHERE v > 0",
+    )
+    create(
+        session,
+        "m",
+        "SELECT k, date_trunc('hour', ts) AS hour, sum(v) AS total FROM t WHERE v > 0 GROUP BY ALL",
+    )
+
+
+@pytest.fixture
+def database(database_with, monkeypatch):
+    monkeypatch.setattr(jobs, "_COMPACTION_S", 60.0)
+    return database_with(fill)
+
+
+@pytest.mark.parametrize(
+    ("sql", "is_answered"),
+    [
+        ("SELECT x.K, avg(x.v), count(*), count(*) FROM main.t AS x WHERE x.v > 0 GROUP BY 1", True),
+        ("SELECT kind % 2, sum(v) FILTER (kind > 0) FROM positive WHERE kind < 2 GROUP BY CUBE (1)", True),
+        (
+            "SELECT date_trunc('month', ts), dayname(ts), count(DISTINCT kind) FROM positive GROUP BY ALL",
+            True,
+        ),
+        ("SELECT DISTINCT ts::DATE FROM positive ORDER BY 1 DESC LIMIT 2", True),
+        ("SELECT sum(v) FROM positive WHERE ts >= '2026-01-31 04:00' AND DATE '2026-02-02' > ts", True),
+        ("SELECT sum(v) FROM positive WHERE ts < current_date - INTERVAL '2 days'", True),
+        ("SELECT sum(v) AS kind FROM positive HAVING kind > 5", True),
+        ("SELECT id, (SELECT sum(v) FROM positive) FROM t WHERE id < 2", True),
+        ("SELECT count(*), sum(v) FROM positive WHERE kind = 9", True),
+        ("SELECT sum(v) FROM t", False),
+        ("SELECT sum(v) FROM positive WHERE v > 1", False),
+        ("SELECT max(v) FROM positive", False),
+        ("SELECT max(ts) FROM positive", False),
+        ("SELECT sum(kind) FROM positive", False),
+        ("SELECT minute(ts), sum(v) FROM positive GROUP BY 1", False),
+        ("SELECT sum(v) FROM positive WHERE ts >= '2026-01-31 04:30'", False),
+        ("SELECT sum(v) FROM positive WHERE ts <= '2026-01-31 01:00'", False),
+        ("SELECT sum(v) FROM positive WHERE ts < current_date - INTERVAL '90 minutes'", False),
+        ("SELECT count(*) FROM positive WHERE random() < 2", False),
+        ("SELECT count(*) FROM positive, range(2)", False),
+        ("SELECT count(*) FROM (FROM positive LIMIT 3)", False),
+        ("WITH t AS (SELECT 1 AS v) SELECT sum(v) FROM t WHERE v > 0", False),
+        ("SELECT (SELECT sum(v) FROM positive WHERE kind = id) FROM t", False),
+    ],
+)
+def test_a_query_uses_a_view_only_if_its_groups_answer_it(session, sql, is_answered):
+    with without_rewrite(session):
+        wanted = session.execute(sql).columns, texts_of(session, f"({sql})")
+        assert not is_stored(session, f"({sql})")
+    assert (session.execute(sql).columns, texts_of(session, f"({sql})")) == wanted
+    assert is_stored(session, f"({sql})") == is_answered
+
+
+def test_a_parameter_is_judged_by_its_value(session):
+    sql = "SELECT count(*) FROM positive WHERE ts < ? AND kind <> ?"
+    for minute, views, count in ((0, ["m"], 2), (30, None, 3)):
+        values = [datetime(2026, 1, 30, 1, minute), 9]
+        ((plan,),) = session.execute(f"EXPLAIN (FORMAT json) {sql}", values).fetchall()
+        assert (json.loads(plan).get("incremental_views"), session.execute(sql, values).fetchall()) == (
+            views,
+            [(count,)],
+        )
+
+
+def falsify(database):
+    """Make the stored total of each group 1000, which tells stored rows from the view's query."""
+    (state,) = (one.name for one in database.catalog.listed_tables() if one.name.startswith("state"))
+    rows(database.session(), f"UPDATE pg_incremental.{state} SET s1 = 1000")
+
+
+@pytest.mark.sql("embedded", "distributed")
+@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
+def test_every_way_of_reading_a_view_uses_its_stored_rows(database, session, tmp_path, begin):
+    falsify(database)
+    rows(
+        session, "CREATE SCHEMA s", "CREATE VIEW s.a (x) AS SELECT total FROM m", "CREATE VIEW b AS FROM s.a"
+    )
+    rows(
+        session,
+        "CREATE TABLE inserted (x INT)",
+        "CREATE USER ada PASSWORD 'x'",
+        "GRANT DEFINE ON SYSTEM TO ada",
+    )
+    rows(
+        session,
+        "GRANT SELECT ON b TO ada",
+        "GRANT INSERT ON inserted TO ada",
+        f"COPY b TO '{tmp_path}/b.csv'",
+    )
+    ada = database.session(Client("ada", "lines"))
+    rows(
+        ada,
+        begin,
+        "INSERT INTO inserted FROM b",
+        "CREATE TABLE created AS FROM b",
+        begin.replace("BEGIN", "COMMIT"),
+    )
+    for relation in ("b", f"'{tmp_path}/b.csv'", "inserted", "created"):
+        assert rows(session, f"SELECT DISTINCT x FROM {relation}") == [(1000,)], relation
+
+
+@pytest.mark.sql("embedded", "distributed")
+def test_privileges_and_policies_are_those_of_the_query_as_written(database, session):
+    sql = "SELECT count(*) FROM t WHERE v > 0"
+    rows(session, "CREATE USER ada PASSWORD 'x'", "GRANT SELECT ON m TO ada")
+    ada = database.session(Client("ada", "lines"))
+    with pytest.raises(Error, match="permission denied"):
+        rows(ada, sql)
+    rows(session, "REVOKE SELECT ON m FROM ada", "GRANT SELECT ON t TO ada")
+    assert (rows(ada, sql), is_stored(ada, f"({sql})")) == ([(171,)], True)
+    rows(session, "ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (id < 3)")
+    assert rows(ada, sql) == [(2,)]
+    rows(session, "ALTER POLICY p ON t USING (k = 1)")
+    assert rows(ada, sql) == [(57,)]
+
+
+def test_a_failing_view_does_not_fail_a_query_that_does_not_name_it(session):
+    create(session, "small", "SELECT CAST(v AS TINYINT), count(*) FROM t GROUP BY 1")
+    rows(session, "INSERT INTO t (v) VALUES (1000)")
+    assert rows(session, "BEGIN", "SELECT count(*) FROM t") == [(201,)]
+    assert rows(session, "INSERT INTO t (v) VALUES (1)", "SELECT count(*) FROM t") == [(202,)]
+
+
+def test_state_and_delta_tables_are_listed_only_on_request(session):
+    assert [row[1] for row in rows(session, "SHOW TABLES")] == ["t"]
+    assert rows(session, "SELECT table_name FROM duckraft.tables") == [("t",)]
+    assert len(rows(session, "SHOW TABLES WHERE table_schema = 'pg_incremental'")) == 2
