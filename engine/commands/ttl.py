@@ -12,11 +12,12 @@ from ..catalog.capture import Key, rollups_of
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..errors import OperationalError, ProgrammingError
-from ..executor.derived_tables import ROLLING_UP
+from ..executor.derived_tables import ROLLING_UP, check_expiry_is_counted
 from ..gateway.shards.names import user_table
 from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
 from ..parser.references import Sort
+from ..storage.settings import SETTLED, deviating, without_time
 from ..types import quote_identifier, quote_string
 
 if TYPE_CHECKING:
@@ -34,9 +35,11 @@ def expire(
     if (condition := _batch_condition(session, table, options, batch_rows)) is None:
         return 0
     name, rollups = user_table(table), rollups_of(gateway.catalog, table.key)
+    check_expiry_is_counted(gateway.catalog, table)  # A foreign key may be newer than the TTL.
+    if rollups:
+        _configure(gateway, session)
     for key, rollup in rollups.items():
         _check_owner(gateway, table, key)
-        session.execute("SET row_security = off")  # Rows that a policy hides would expire uncounted.
         _merge_if_doubled(gateway, session, key, rollup)
     if rollups:
         session.execute(f"LOCK TABLE {name}")
@@ -71,6 +74,15 @@ def _batch_condition(
     oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {batch_rows}"
     ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
     return None if last is None else f"{column} <= CAST({quote_string(last)} AS {kind})"
+
+
+def _configure(gateway: Gateway, session: PrimarySession) -> None:
+    """Have rollups computed with the default settings, and fail rather than miss rows that a policy hides."""
+    session.execute("SET row_security = off")
+    with gateway.asking(about_rows=False) as connection:
+        changed = without_time(deviating(connection))
+    for name, _ in changed:
+        session.execute(f"SET SESSION {name} = {quote_string(SETTLED[name])}")
 
 
 def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:

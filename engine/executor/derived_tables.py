@@ -17,7 +17,7 @@ from ..gateway.services.sessions import Client
 from ..parser.alter import OPTION_ACTIONS, SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.literals import selects_literals
-from ..parser.mentions import referenced_tables
+from ..parser.mentions import referenced_tables, references_in
 from ..parser.names import folded
 from ..parser.statement import Statement
 from .uncommitted_ddl import is_own, used_names
@@ -98,7 +98,7 @@ def check_statement(context: Context, statement: Statement) -> None:
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.ALTER and statement.alteration.action is Action.RENAME:
             for key in _keys(context, statement):
-                if rollups := rollups_of(catalog, key):  # Its rows would expire uncounted.
+                if rollups := rollups_using(catalog, key):
                     raise rollup_dependency(f'rename table "{key[1]}"', min(rollups))
         if statement.kind is StatementKind.CREATE_TABLE:
             for key in () if context.connections.is_subscriber else _keys(context, statement):
@@ -124,12 +124,44 @@ def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog
             context.notices.append(notice)
 
 
+def rollups_using(catalog: Catalog, key: tuple[str, str]) -> dict[tuple[str, str], TableOptions]:
+    """Return the options of the rollup tables that read a table, or are that table."""
+    return {
+        name: one
+        for name, one in catalog.options.items()
+        if one.rollup_of
+        and key
+        in {
+            name,
+            *(
+                tuple(map(folded, ("main", *read.name)[-2:]))
+                for read in references_in(one.rollup_query).names
+            ),
+        }
+    }
+
+
+def check_expiry_is_counted(catalog: Catalog, table: Table) -> None:
+    """Refuse a TTL that would take rows out of a rollup, through a join or a cascade, without adding them to it."""
+    reached = [table.key]
+    for key in reached:
+        children = [
+            one.key
+            for one in catalog.listed_tables()
+            if any(each.parent_key == key and each.on_delete == "CASCADE" for each in one.foreign_keys)
+        ]
+        counted = rollups_of(catalog, key) if key == table.key and key not in children else {}
+        if others := rollups_using(catalog, key).keys() - {*counted, key}:
+            raise rollup_dependency(f'let rows of "{key[1]}" expire uncounted', min(others))
+        reached += [one for one in children if one not in reached]
+
+
 def rollup_dependency(action: str, rollup: tuple[str, str]) -> ProgrammingError:
     """Return the error for DDL that would break a rollup of expired rows."""
     return ProgrammingError(
         f'cannot {action} because rollup table "{rollup[1]}" depends on it',
         sqlstate="2BP01",
-        hint="Drop its materialized view first. That discards the aggregates of expired rows.",
+        hint="Drop its materialized view, or that table, first. That discards the aggregates of expired rows.",
     )
 
 

@@ -75,9 +75,7 @@ def rows_of(
     open transaction sees.
     """
     if arrow_carries(types):
-        is_narrow = 0 < len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
-        batch_rows = _ROW_GROUP_ROWS if is_narrow else _BATCH_ROWS
-        yield from _arrow_chunks(duck.arrow_stream(connection, query, None, batch_rows), whole)
+        yield from map(arrow_rows, chunked(arrow_batches(connection, query, types), whole=whole))
         return
     beside = connection.cursor()
     try:
@@ -86,19 +84,25 @@ def rows_of(
         beside.close()
 
 
-def _arrow_chunks(batches: Iterable[pa.RecordBatch], whole: bool) -> Iterator[Rows]:
-    """Batches of one schema in as few `Rows` as their size allows, in order."""
+def arrow_batches(connection: duck.Connection, query: str, types: Sequence[str]) -> Iterator[pa.RecordBatch]:
+    """Return the rows of a query whose columns have these types, in batches of a size that suits them."""
+    is_narrow = 0 < len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
+    return duck.arrow_stream(connection, query, None, _ROW_GROUP_ROWS if is_narrow else _BATCH_ROWS)
+
+
+def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterator[list[pa.RecordBatch]]:
+    """Group batches of one schema into as few chunks as their size allows, or with `whole` into one."""
     gathered: list[pa.RecordBatch] = []
     size = 0
     for batch in batches:
         for part in parts(compact(batch)) if batch.num_rows else ():
             if gathered and not whole and size + part.nbytes > CHUNK_BYTES:
-                yield arrow_rows(gathered)
+                yield gathered
                 gathered, size = [], 0
             gathered.append(part)
             size += part.nbytes
     if gathered:
-        yield arrow_rows(gathered)
+        yield gathered
 
 
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:

@@ -285,7 +285,7 @@ def _writing(database, first, clients=2, each=10):
 @views.command()
 @click.option("--runs", default=7, show_default=True)
 def writes(runs):
-    """Point writes and loads in turn: with three views, beside them, and in a database without views."""
+    """Point writes, batches and loads in turn: with three views, beside them, and in a database without views."""
     with (
         tempfile.TemporaryDirectory() as folder,
         Database.open(Path(folder, "plain")) as plain,
@@ -305,8 +305,16 @@ def writes(runs):
         def load(session, table, first):
             session.execute(f"INSERT INTO {table} {_ROWS.format(first, first + 2_000_000)}")
 
+        def batches(session, table, first):
+            for start in range(first, first + 100_000, 1000):
+                session.execute(f"INSERT INTO {table} {_ROWS.format(start, start + 1000)}")
+
         first = 1_000_000
-        for name, work, count in (("point writes", points, 5000), ("loads", load, 2_000_000)):
+        for name, work, count in (
+            ("point writes", points, 5000),
+            ("batches of 1000", batches, 100_000),
+            ("loads", load, 2_000_000),
+        ):
             rates = [[] for _ in sides]
             for _ in range(runs):
                 for (session, table), side in zip(sides, rates, strict=True):

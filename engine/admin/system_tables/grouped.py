@@ -127,7 +127,8 @@ def colocated_with(catalog: Catalog, one: GroupedTable) -> list[str]:
     """The names of the tables whose equal keys are in the same groups."""
     groups = sorted({group for other in catalog.grouped.values() for group in other.groups})
     tables = planned_over(catalog, groups).tables
-    return [other.name for other in tables.values() if colocated(tables[one.table.key], other)]
+    own = tables.get(one.table.key)  # It may have been dropped since it was listed.
+    return [other.name for other in tables.values() if own is not None and colocated(own, other)]
 
 
 _PUT = {

@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from ...catalog.capture import rollups_of, streamed_keys
+from ...catalog.capture import streamed_keys
 from ...catalog.model import Catalog, Definition, Table
 from ...catalog.subscriptions import ORIGINS
 from ...catalog.table_options import TEXT_OPTIONS, TableOptions
 from ...errors import DataError, ProgrammingError
 from ...executor.context import Context
-from ...executor.derived_tables import check_owns, rollup_dependency
+from ...executor.derived_tables import check_expiry_is_counted, check_owns, rollup_dependency, rollups_using
 from ...executor.privileges import permission
 from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
@@ -63,6 +63,11 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
         permission.check(context, Statement(options.query))
     if options.rollup_of:
         _check_rollup(context, table, options)
+    if changes.get("ttl") or changes.get("rollup_of"):
+        catalog = replace(gateway.catalog, options={**gateway.catalog.options, table.key: options})
+        for one in catalog.listed_tables():
+            if catalog.options.get(one.key, TableOptions()).ttl:
+                check_expiry_is_counted(catalog, one)
     _publish(gateway, table.key, options)
 
 
@@ -157,7 +162,7 @@ def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
 
 def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) -> None:
     """Refuse to drop, rename or retype the column by which rows expire, or one that their rollups use."""
-    for key, rollup in rollups_of(catalog, table.key).items():
+    for key, rollup in rollups_using(catalog, table.key).items():
         if changed and changed.lower() in identifiers(rollup.rollup_query):
             raise rollup_dependency(f'change column "{changed}"', key)
     options = catalog.options.get(table.key)

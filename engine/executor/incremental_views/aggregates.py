@@ -24,6 +24,8 @@ from .syntax import Node, all_of, arguments, function_name, literal, obstacle, r
 _SUMMABLE = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\([\d,]+\)|BOOLEAN")
 _INTERPOLATED = re.compile(r"(?:TINY|SMALL|BIG)INT|INTEGER|DOUBLE|DECIMAL\((?:\d|1[0-5]),(\d+)\)")
 _FRACTION = re.compile(r"0?\.\d{1,9}")
+_LISTING = frozenset({"list", "array_agg", "string_agg", "group_concat", "listagg"})
+"""Queries rely on two of these seeing the rows in the same order, which counts of values do not keep."""
 _COUNTING = frozenset({"approx_count_distinct", "regr_count"})
 """These give 0 for no rows, where the others that have a state give NULL."""
 
@@ -142,6 +144,10 @@ class AggregateRewriter:
 
     def _from_values(self, call: Node, filters: Sequence[str]) -> str:
         parser, condition, orders = self._parser, call["filter"], call["order_bys"]["orders"]
+        if function_name(call) in _LISTING and not (orders or call["distinct"]):
+            raise refusal(
+                f"{function_name(call)}() without ORDER BY or DISTINCT", "Add ORDER BY to the call."
+            )
         operands = {
             signature(one): one
             for one in (*arguments(call), *(one["expression"] for one in orders))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...errors import NotSupportedError
@@ -19,7 +20,7 @@ from .definition import Core, ViewDefinition, filled, null_row
 from .flattening import FlatSelect, is_grouped
 from .inlining import Inliner
 from .select_rewrite import SelectRewriter
-from .syntax import Node, Parser, nodes, refusal, signature
+from .syntax import Node, Parser, condition_signature, nodes, refusal, signature
 
 if TYPE_CHECKING:
     from ...catalog.model import Definition
@@ -89,7 +90,7 @@ def match(
     with _parser(gateway, settings, parameters) as parser:
         inliner = Inliner(gateway, parser, keeps_incremental=True)
         finder = _CoreFinder(gateway, parser, settings)
-        rewritten = _with_selects(inliner.expand(query, "main"), lambda select: finder.answer(select, cores))
+        rewritten = _with_selects(inliner.expand(query, "main"), partial(finder.answer, cores))
         tree = parser.query(query)
         if not finder.cores or signature(parser.query(parser.query_sql(tree))) != signature(tree):
             return None  # DuckDB does not write every tree as it has read it.
@@ -119,32 +120,40 @@ class _CoreFinder:
         self._is_utc = without_time(settings) == settings
         self._has_unique_rows = has_unique_rows
 
-    def store_groups(self, select: Node) -> Node | None:
+    def store_groups(self, select: Node, is_nested: bool) -> Node | None:
         """Give a core to a SELECT that reduces the rows of tables. Aggregating them on every read is refused."""
         below = [*_selects_below(select)]
         if not _reduces(select) or any(map(_reduces, below)) or not any(map(_reads_table, [select, *below])):
             return None
-        return self._rewrite(select, FlatSelect(self._gateway, self._parser, select), None)
+        return self._rewrite(
+            select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
+        )
 
-    def store_rows(self, select: Node) -> Node | None:
+    def store_rows(self, select: Node, is_nested: bool) -> Node | None:
         """Give a core to a SELECT if it can have one."""
         try:
-            return self._rewrite(select, FlatSelect(self._gateway, self._parser, select), None)
+            return self._rewrite(
+                select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
+            )
         except NotSupportedError as error:
             self.refusals.append(error)
             return None
 
-    def answer(self, select: Node, cores: Sequence[Core]) -> Node | None:
+    def answer(self, cores: Sequence[Core], select: Node, is_nested: bool) -> Node | None:
         """Rewrite a SELECT for an existing core, if one has its tables, no other filters, and all that it needs."""
         try:
-            flat = FlatSelect(self._gateway, self._parser, select) if _reduces(select) else None
+            flat = (
+                FlatSelect(self._gateway, self._parser, select, is_nested=is_nested)
+                if _reduces(select)
+                else None
+            )
         except NotSupportedError:
             return None
         for core in cores:
             if (
                 flat
                 and core.join_signature == flat.join_signature
-                and core.condition_signatures <= {*map(signature, flat.conditions)}
+                and core.condition_signatures <= {*map(condition_signature, flat.conditions)}
             ):
                 with suppress(NotSupportedError):
                     return self._rewrite(select, flat, core)
@@ -170,15 +179,16 @@ class _CoreFinder:
         return rewritten
 
 
-def _with_selects(part: Any, rewrite: Callable[[Node], Node | None]) -> Any:
-    """Copy a tree, and offer each SELECT to a function, from the outside in."""
+def _with_selects(part: Any, rewrite: Callable[[Node, bool], Node | None], is_nested: bool = False) -> Any:
+    """Copy a tree. Offer each SELECT to a function, from the outside in, and say whether it may see outer columns."""
     if isinstance(part, list):
-        return [_with_selects(one, rewrite) for one in part]
+        return [_with_selects(one, rewrite, is_nested) for one in part]
     if not isinstance(part, dict):
         return part
     if part.get("type") == "SELECT_NODE":
-        part = rewrite(part) or part
-    return {name: _with_selects(one, rewrite) for name, one in part.items()}
+        part = rewrite(part, is_nested) or part
+    is_nested |= "class" in part
+    return {name: _with_selects(one, rewrite, is_nested or name == "right") for name, one in part.items()}
 
 
 def _selects_below(select: Node) -> Iterator[Node]:

@@ -13,13 +13,24 @@ from typing import TYPE_CHECKING, Any
 
 from ...errors import NotSupportedError
 from ...gateway.collations import Collations
-from ...gateway.columns import described_columns
+from ...gateway.columns import described_columns, equal_is_same
 from ...gateway.shards.names import user_table
 from ...parser.determinism import FUNCTIONS, TYPES
 from ...types import Column, quote_identifier
 from .definition import Aggregate, Core, Input, Source
 from .flattening import FlatSelect, has_columns, is_column
-from .syntax import Node, all_of, arguments, function_name, nodes, obstacle, refusal, replaced, signature
+from .syntax import (
+    Node,
+    all_of,
+    arguments,
+    condition_signature,
+    function_name,
+    nodes,
+    obstacle,
+    refusal,
+    replaced,
+    signature,
+)
 from .time_buckets import ZONED, from_bucket
 
 if TYPE_CHECKING:
@@ -61,12 +72,25 @@ class CoreBuilder:
 
     def over_keys(self, expression: Node) -> Node | None:
         """Return an expression in terms of the keys, or None if it may differ within a group."""
+        inexact = {
+            one.signature
+            for one in self.keys
+            if self._core and not equal_is_same(one.type, is_collated=False)
+        }
 
         def stored(node: Node) -> Node | None:
             if not has_columns(node):
                 return node
             if (key := self._qualified_key(node)) is not None:
                 return self.select.parser.expression(key)
+            if (
+                node["class"] in ("FUNCTION", "CAST")
+                and inexact
+                and not inexact.isdisjoint(map(signature, nodes(node)))
+            ):
+                return (
+                    node  # It could tell equal values apart, such as 0.0 and -0.0, of which the key has one.
+                )
             return from_bucket(self.select, node, self._qualified_key, is_utc=self._is_utc)
 
         found: Node = replaced(expression, stored)
@@ -118,7 +142,7 @@ class CoreBuilder:
             is_grouped,
             self._is_zoned([computed, self._conditions, joins]),
             select.join_signature,
-            frozenset(map(signature, self._conditions)),
+            frozenset(map(condition_signature, self._conditions)),
         )
 
     def _qualified_key(self, expression: Node) -> str | None:
@@ -127,7 +151,9 @@ class CoreBuilder:
 
     def _is_stored(self, condition: Node) -> bool:
         return (
-            signature(condition) in self._core.condition_signatures if self._core else not obstacle(condition)
+            condition_signature(condition) in self._core.condition_signatures
+            if self._core
+            else not obstacle(condition)
         )
 
     def _check_may_add(self) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from ...gateway.shards.names import user_table
@@ -20,6 +21,7 @@ from .syntax import (
     Node,
     Parser,
     column_names,
+    condition_signature,
     conjuncts,
     function_name,
     is_aggregate,
@@ -27,7 +29,6 @@ from .syntax import (
     obstacle,
     refusal,
     replaced,
-    signature,
 )
 
 if TYPE_CHECKING:
@@ -38,6 +39,8 @@ Named = list[tuple[str, Node]]
 """These are columns, each with its name and its resolved expression."""
 
 _SOURCE_ALIAS = re.compile(r" #\d+\Z")
+_MAX_NAMED_NODES = 1000
+"""Each alias that uses another twice doubles an expression."""
 _NAMING_FIELDS = frozenset({"struct_pack", "struct_insert", "struct_update", "union_value"})
 
 
@@ -72,22 +75,26 @@ def is_grouped(select: Node) -> bool:
 
 
 class FlatSelect:
-    """This is one SELECT of an inlined query. `items` is its resolved select list, with stars expanded."""
+    """This is one SELECT of an inlined query. `items` is its resolved select list, with stars expanded.
 
-    def __init__(self, gateway: Gateway, parser: Parser, select: Node) -> None:
+    With `is_nested` it may see the columns of an outer query, which would hide its aliases in SELECT and WHERE.
+    """
+
+    def __init__(self, gateway: Gateway, parser: Parser, select: Node, *, is_nested: bool) -> None:
         self.parser = parser
         self.tables: dict[str, Table] = {}
         self.conditions: list[Node] = []
         self.left_joins: dict[str, list[Node]] = {}
         """This has the ON conditions of each table that is the right side of a LEFT JOIN."""
         self._gateway = gateway
+        self._is_nested = is_nested
         self.scope, self.items = self._select(select)
 
     @property
     def join_signature(self) -> frozenset[object]:
         """This is equal for two selects only if they have the same rows before their `conditions`."""
         tables = ((alias, table.key) for alias, table in self.tables.items())
-        joins = ((alias, frozenset(map(signature, on))) for alias, on in self.left_joins.items())
+        joins = ((alias, frozenset(map(condition_signature, on))) for alias, on in self.left_joins.items())
         return frozenset([*tables, *joins])
 
     def selecting(self, listed: str) -> str:
@@ -147,6 +154,8 @@ class FlatSelect:
         return node
 
     def _field(self, value: Node, path: Sequence[str]) -> Node:
+        if next(islice(nodes(value), _MAX_NAMED_NODES, None), None):
+            raise refusal("a name for so large an expression")
         for name in path:
             extract = self.parser.expression(f"(c).{quote_identifier(name)}")
             value = extract | {"children": [value | {"alias": ""}, extract["children"][1]]}
@@ -154,16 +163,17 @@ class FlatSelect:
 
     def _select(self, select: Node) -> tuple[Scope, Named]:
         aliases: dict[str, Node] = {}
-        scope, items = replace(self._from(select["from_table"]), aliases=aliases), list[tuple[str, Node]]()
+        visible = {} if self._is_nested or self.tables else aliases
+        scope, items = replace(self._from(select["from_table"]), aliases=visible), list[tuple[str, Node]]()
         for item in select["select_list"]:
             if item["class"] == "STAR" and not item["columns"]:
                 items += self._star(item, scope)
                 continue
             items.append((item["alias"] or item.get("column_names", [""])[-1], self.resolve(item, scope)))
-            if item["alias"]:
+            if item["alias"].lower() not in ("", "rowid"):
                 aliases[item["alias"].lower()] = items[-1][1]
         self.conditions += conjuncts(self.resolve(select["where_clause"], scope))
-        return scope, items
+        return replace(scope, aliases=aliases), items
 
     def _star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
         relation = star["relation_name"]

@@ -6,6 +6,7 @@ Promises: each step can be interrupted, repeated, or run by two sessions at once
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from ...gateway.services.cluster import PrimarySession
 
 _WORK = 'temp."view compaction"'
+_FLAT = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
 _BATCH_IDS = 100_000
 
 
@@ -105,15 +107,15 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     # Creating a delta table waits for the open writers wherever it is. All later ones capture their rows.
     for source in before.core.sources:
-        _create(
-            gateway, session, before.deltas[source.table.key], [*DELTA_COLUMNS, *source.columns], source.table
-        )
+        # Deltas are short-lived, and choosing a compression for them would take a third of their insertion.
+        listed = [*_declared(DELTA_COLUMNS, "rle"), *_declared(source.columns, "uncompressed")]
+        _create(gateway, session, before.deltas[source.table.key], listed, source.table)
     storage = _missing(gateway, key, slot)
     if storage is None or storage.deltas != before.deltas:
         return _build(gateway, session, key, slot)  # DDL has come in between.
     tables = [one.table for one in storage.core.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
-    columns = [Column("id", "BIGINT"), *storage.core.columns]
+    columns = _declared([Column("id", "BIGINT"), *storage.core.columns])
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
     count = _fold(session, storage, storage.unfinished, is_whole=True)
     session.execute(
@@ -122,17 +124,26 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     return count
 
 
+def _declared(columns: Sequence[Column], compression: str = "") -> list[str]:
+    """Return column definitions. Nested types take no compression."""
+    clause = compression and f" USING COMPRESSION {compression}"
+    return [
+        f"{quote_identifier(one.name)} {one.type}{clause if _FLAT.fullmatch(one.type) else ''}"
+        for one in columns
+    ]
+
+
 def _create(
     gateway: Gateway,
     session: PrimarySession,
     name: str,
-    columns: Sequence[Column],
+    columns: Sequence[str],
     beside: Table,
     sort_key: SortKey = (),
 ) -> None:
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
         return
-    listed = ", ".join(f"{quote_identifier(one.name)} {one.type}" for one in columns)
+    listed = ", ".join(columns)
     session.execute(
         f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}{placement(gateway, beside)}"
     )

@@ -15,7 +15,7 @@ from ...catalog.capture import SCHEMA, Key
 from ...errors import DataError, ProgrammingError, SerializationError
 from ...gateway.composed import at_position
 from ...gateway.results.result import Result
-from ...parser.classify import StatementKind
+from ...parser.classify import StatementKind, begins_as_write
 from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
 from ...storage.rows import HANDED_IN
@@ -38,6 +38,8 @@ def run_on_stored_rows(
     catalog, written = context.gateway.catalog, statement.written.lower()
     if catalog.uncommitted is not None or context.has_own_macros or SCHEMA in written:
         return None
+    if begins_as_write(written) and not ("insert" in written and ("from" in written or "table" in written)):
+        return None  # Most writes need not be parsed for this.
     names_view = any(one.kind == "VIEW" and one.key[2] in written for one in catalog.definitions)
     if not (names_view or may_aggregate(written)) or (parts := _split(statement.numbered)) is None:
         return None

@@ -18,6 +18,7 @@ from ...catalog.table_options import TableOptions, set_clause
 from ...errors import NotSupportedError
 from ...gateway.shards.names import user_table
 from ...parser.mentions import references_in
+from ...parser.references import Sort
 from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
 from .analysis import analyze
@@ -27,7 +28,7 @@ from .inlining import view_of
 from .maintenance import placement
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Definition
+    from ...catalog.model import Catalog, Definition, Table
     from ...gateway.gateway import Gateway
 
 
@@ -42,6 +43,10 @@ def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Set
         )
     for core, name in zip(definition.cores, _unused_names(gateway.catalog, view), strict=False):
         source = _expiring_source(gateway.catalog, core)
+        if source.table in _tables_in(gateway, definition.sql):
+            raise _refusal(
+                f'"{source.table.name}" outside of an aggregation', "Move that into the queries of the view."
+            )
         columns = ", ".join(f"{one.name} {one.type}" for one in core.columns)
         options = TableOptions(
             rollup_of=source.name, rollup_query=computed(core), rollup_merge=merging_list(core)
@@ -64,10 +69,13 @@ def rollup_tables(gateway: Gateway, key: Key) -> list[str]:
 
 
 def _rollup_tables_in(gateway: Gateway, sql: str) -> list[str]:
-    catalog, tables = gateway.catalog, (gateway.find_listed(one.name) for one in references_in(sql).names)
-    return sorted(
-        {user_table(one) for one in tables if one and catalog.options.get(one.key, TableOptions()).rollup_of}
-    )
+    rollups = {key for key, one in gateway.catalog.options.items() if one.rollup_of}
+    return sorted({user_table(one) for one in _tables_in(gateway, sql) if one.key in rollups})
+
+
+def _tables_in(gateway: Gateway, sql: str) -> list[Table]:
+    relations = (one.name for one in references_in(sql).names if one.sort is Sort.RELATION)
+    return [table for table in map(gateway.find_listed, relations) if table is not None]
 
 
 def _expiring_source(catalog: Catalog, core: Core) -> Source:

@@ -45,6 +45,11 @@ class SelectRewriter:
             builder.add_key(one)
         self._group_sql = [self._parser.sql(self._over_keys(one)) for one in self._groups]
         is_single = not select["group_sets"][1:]
+        inside = [] if is_single else [*map(signature, nodes(self._groups))]
+        if any(
+            inside.count(signature(one)) > 1 for one in self._groups
+        ):  # Their spelling decides which is NULL.
+            raise refusal("grouping sets in which one expression contains another")
         has_all_keys = {one.name for one in builder.keys} <= {*map(builder.find_key, self._groups)}
         self._aggregates = AggregateRewriter(
             builder,
@@ -151,9 +156,16 @@ class SelectRewriter:
         is_grouping = has_columns(resolved) and self._group_column(resolved) is not None
         if not (names or is_grouping or is_aggregate(node) or node["class"] == "LAMBDA"):
             return None
+        if not (names or is_aggregate(node)) and any(map(self._is_alias, nodes(node))):
+            if node["class"] == "LAMBDA":
+                raise refusal("an alias inside a lambda or -> in HAVING")
+            return None
         aliased = None if is_grouping or len(names) != 1 else self._flat.scope.aliases.get(names[0])
         found: Node = self._stored(aliased or resolved)
         return found
+
+    def _is_alias(self, node: Node) -> bool:
+        return len(names := column_names(node)) == 1 and names[0] in self._flat.scope.aliases
 
     def _output(self, node: Node) -> Node | None:
         """Return a position in the select list, or ALL, if that is what an expression of ORDER BY means."""

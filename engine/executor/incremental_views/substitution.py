@@ -36,7 +36,7 @@ cached_statement = by_text(Statement)
 _BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
 _REDUCING = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
 _WORD = re.compile(r"[a-z_]\w+")
-_LONGEST_MATCHED = 50_000
+_LONGEST_MATCHED = 10_000
 _MAX_EXPANSIONS = 64
 
 
@@ -67,12 +67,9 @@ class Substitution:
         usable = {
             one.slot: (key, one)
             for key, one in grouped
-            # Equal intervals stand for each other in a key, but an expression of the query could tell them apart.
-            if all(name in read for _, name in one.deltas)
-            and all("INTERVAL" not in each.type for each in one.core.keys)
-            and self._can_read(one)
+            if all(name in read for _, name in one.deltas) and self._can_read(one)
         }
-        if not usable:
+        if not usable or len(query) > _LONGEST_MATCHED:
             return query
         settings = context.connections.transactions.deviating()
         cache_key = query, repr(parameters), settings, self._catalog.version, *usable
@@ -81,7 +78,7 @@ class Substitution:
         except KeyError:
             found = None
             cores = sorted((one.core for _, one in usable.values()), key=lambda one: len(one.identity))
-            with suppress(DataError, NotSupportedError, ProgrammingError):
+            with suppress(DataError, NotSupportedError, ProgrammingError, RecursionError):
                 found = match(context.gateway, query, parameters, settings, cores)
             self._shared.matches[cache_key] = found
         if found is None or self._is_hidden(found):

@@ -22,6 +22,8 @@ CLOCK_VALUES = frozenset({"current_date", "current_time", "current_timestamp", "
 """The parser takes these for columns."""
 SET_FUNCTIONS = frozenset({"unnest", "generate_subscripts", "regexp_split_to_table"})
 
+_MAX_DEPTH = 250
+"""DuckDB reads no deeper JSON."""
 _INSIGNIFICANT = frozenset({"alias", "query_location", "query_location_length", "qualified_name"})
 _CASELESS = frozenset({"function_name", "type_name"})
 _NOT_ROW_WISE = {
@@ -75,6 +77,8 @@ class Parser:
 
     def query_sql(self, query: Node) -> str:
         """Return the text of a query."""
+        if _depth(query) > _MAX_DEPTH:
+            raise refusal("so deeply nested a query")
         tree = json.dumps({"error": False, "statements": [{"node": query, "named_param_map": []}]})
         return str(duck.rows(self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree])[0][0])
 
@@ -95,6 +99,14 @@ class Parser:
         if query not in self._described:
             self._described[query] = tuple(Column(*row[:2]) for row in self.rows(f"DESCRIBE {query}"))
         return self._described[query]
+
+
+def _depth(part: Any) -> int:
+    depth, level = 0, [part]
+    while level:
+        inner = (one for outer in level for one in (outer.values() if isinstance(outer, dict) else outer))
+        depth, level = depth + 1, [one for one in inner if isinstance(one, (dict, list))]
+    return depth
 
 
 def nodes(part: Any) -> Iterator[Node]:
@@ -123,14 +135,19 @@ def signature(part: Any) -> str:
         return f"[{','.join(map(signature, part))}]"
     if not isinstance(part, dict):
         return repr(part)
-    if part.get("type") == "COMPARE_EQUAL":
-        return f"({'='.join(sorted(map(signature, (part['left'], part['right']))))})"
     # The children of a type have the names of its fields as their aliases.
     named = [one["alias"] for one in part["children"]] if part.get("class") == "TYPE" else []
     values = (
         one.lower() if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
     )
     return signature([*values, *named])
+
+
+def condition_signature(condition: Node) -> str:
+    """Return a signature that ignores the order of the sides of an equality."""
+    if condition["type"] != "COMPARE_EQUAL":
+        return signature(condition)
+    return "=".join(sorted(map(signature, (condition["left"], condition["right"]))))
 
 
 def conjuncts(condition: Node | None) -> list[Node]:

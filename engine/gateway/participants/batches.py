@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pyarrow as pa
 
+from ...catalog.capture import DELTA_COLUMNS, delta_columns, delta_id
 from ...catalog.model import Table
 from ...lazy import dataclass
 from ...sharding.arrow_keys import TYPES
@@ -34,6 +35,7 @@ from ...transactions.write_set import Batches
 from ...types import quote_identifier
 from ..columns import described_columns
 from ..shards.definitions import nullable_columns, text_of
+from ..shards.names import table_on
 from .capture import Captures
 from .interface import Write
 from .unique_checks import check_keys
@@ -175,6 +177,11 @@ class LocalBatch:
             return False
         if not all(self._are_new(shard) for shard, _ in pieces):
             return False
+        capture = self._gateway.shared(Captures).of(table)
+        deltas = () if capture is None else capture.deltas
+        for delta in deltas:
+            if (memtable := self._transactions.shared.stores[delta.placements[0]].memtable).is_full:
+                memtable.flush()
         self._gateway.sequences.settle()  # The commit of a write set does not.
         names = tuple(map(quote_identifier, table.shard_key))
         for shard in {shard for shard, _ in pieces}:
@@ -183,11 +190,33 @@ class LocalBatch:
             transaction.write_set(table.placements[shard]).append(
                 table.key, Batches(names, self._keys[shard], inserts)
             )
+        if deltas and pieces:
+            self._buffer_deltas(deltas, pa.concat_batches([compact(rows) for _, rows in pieces]))
         return True
+
+    def _buffer_deltas(self, deltas: Sequence[Table], rows: pa.RecordBatch) -> None:
+        """Add inserted rows to the write sets of delta tables. A column that the rows lack is NULL."""
+        transaction, given = self._transactions.open(), [one.name for one in self._write.columns]
+        # The id is a column, so that the batches of many transactions can be flushed by one statement.
+        ids = pa.py_buffer(np.full(rows.num_rows, delta_id(transaction.log_id), np.int64))
+        id_column = pa.Array.from_buffers(pa.int64(), rows.num_rows, [None, ids])
+        for delta in deltas:
+            number, names = (
+                delta.placements[0],
+                [one.name for one in delta_columns(delta) if one.name in given],
+            )
+            listed = ", ".join(map(quote_identifier, [*names, *(one.name for one in DELTA_COLUMNS)]))
+            sql = f"INSERT INTO {table_on(number, delta.schema, delta.name)} ({listed}) SELECT *, 1 FROM {ROWS_NAME}"
+            selected = rows.select([*map(given.index, names)]).append_column(DELTA_COLUMNS[0].name, id_column)
+            note_append(transaction, delta, number)
+            transaction.write_set(number).append(
+                delta.key, Batches((), BatchKeys((), NONE, {}), ((sql, selected),))
+            )
 
     def _are_valid(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
         gateway, table = self._gateway, self._table
-        if gateway.shared(Captures).of(table) is not None or gateway.transactions.watches.covers(table.key):
+        capture = gateway.shared(Captures).of(table)
+        if (capture is not None and capture.is_streamed) or gateway.transactions.watches.covers(table.key):
             return False
         facts, given = gateway.shared(_BufferedTables).of(table), [one.name for one in self._write.columns]
         if (

@@ -6,12 +6,16 @@ table takes no lock, so writers never wait for each other or for a compaction be
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from functools import partial
+from itertools import chain, product
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import Capture, capture_of, delta_columns, delta_id
 from ...storage.operations import CAPTURED, Operation, apply
-from ...storage.rows import ROWS_NAME, Rows
+from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_carries, arrow_rows, chunked
+from ...threads import meanwhile
 from ...transactions.transactions import note_append
 from ..columns import stored
 from ..shards.names import table_on
@@ -24,6 +28,8 @@ if TYPE_CHECKING:
     from ...types import Column
     from ..connections.transactions import SessionTransactions
     from ..gateway import Gateway
+
+_OVERLAPPED_BYTES = 256 << 10
 
 
 class Captures:
@@ -52,33 +58,65 @@ class ShardCapture:
         self._writer = writer
         self._streamed = stored(gateway, table).columns if capture.is_streamed else ()
         names = {one.name for delta in capture.deltas for one in delta_columns(delta)}
-        columns = [one for one in table.columns if one.name in names or one in self._streamed]
+        self._columns = columns = [one for one in table.columns if one.name in names or one in self._streamed]
         self.changes = RowChanges(
             gateway, writer.connection, table, writer.number, columns, has_added=writer.changed
         )
 
-    def finish(self, transactions: SessionTransactions, *, has_changed: bool) -> None:
-        """Pass on what the statement has changed. Only the session's thread may call this."""
-        if has_changed and self._streamed:
-            for chunk in self._chunks(self._streamed):
-                self._writer.record(Operation(CAPTURED, list(self._table.key), chunk))
-        for delta in self._deltas if has_changed else ():
-            number = delta.placements[0]
-            with transactions.atomic([number], is_certain=True) as writers:
-                note_append(transactions.open(), delta, number)
-                self._append(delta, writers[number])
-        self.changes.close()
+    @staticmethod
+    def finish(captures: Sequence[ShardCapture], transactions: SessionTransactions) -> None:
+        """Pass on what a statement has changed on some shards of one table. Only the session's thread may call this."""
+        for one in captures:
+            for chunk in one._chunks(one._streamed) if one._streamed else ():
+                one._writer.record(Operation(CAPTURED, list(one._table.key), chunk))
+        if captures and (deltas := captures[0]._deltas):
+            numbers = sorted({delta.placements[0] for delta in deltas})
+            with transactions.atomic(numbers, is_certain=True) as writers:
+                for delta in deltas:
+                    note_append(transactions.open(), delta, delta.placements[0])
+                rows = ShardCapture._delta_rows(captures)
+                is_shared = any(one._writer.number in numbers for one in captures)
+                _append(
+                    writers, list(rows) if is_shared else rows
+                )  # A connection runs one statement at a time.
+        for one in captures:
+            one.changes.close()
 
-    def _append(self, delta: Table, target: ShardWriter) -> None:
-        name = table_on(target.number, delta.schema, delta.name)
-        insert = f"INSERT INTO {name} SELECT {delta_id(target.transaction)}, * FROM {ROWS_NAME}"
-        chunks = self._chunks(delta_columns(delta))
-        for chunk in (
-            list(chunks) if target is self._writer else chunks
-        ):  # A connection runs one statement at a time.
-            apply(target.connection, operation := Operation(insert, rows=chunk))
-            target.record(operation)
+    @staticmethod
+    def _delta_rows(captures: Sequence[ShardCapture]) -> Iterator[tuple[Table, Rows]]:
+        """Yield chunks for each delta table. As Arrow, the changes are read once for all, and joined across shards."""
+        deltas, columns = captures[0]._deltas, captures[0]._columns
+        names, types = [one.name for one in columns], [one.type for one in columns]
+        if not arrow_carries(types):
+            for one, delta in product(captures, deltas):
+                yield from ((delta, chunk) for chunk in one._chunks(delta_columns(delta)))
+            return
+        streams = (
+            arrow_batches(one._writer.connection, one.changes.query(columns), types) for one in captures
+        )
+        for chunk in chunked(chain.from_iterable(streams)):
+            for delta in deltas:
+                positions = [0, *(1 + names.index(one.name) for one in delta_columns(delta))]
+                yield delta, arrow_rows([batch.select(positions) for batch in chunk])
 
     def _chunks(self, columns: Sequence[Column]) -> Iterator[Rows]:
         types = [one.type for one in columns]
         return logged_rows(self._writer.connection, self.changes.query(columns), types, is_open=True)
+
+
+def _append(writers: Mapping[int, ShardWriter], chunks: Iterable[tuple[Table, Rows]]) -> None:
+    """Insert and log deltas in order. DuckDB inserts a large chunk while this thread logs it and reads the next."""
+    with ExitStack() as running:
+        for delta, rows in chunks:
+            running.close()
+            target = writers[delta.placements[0]]
+            name = table_on(target.number, delta.schema, delta.name)
+            operation = Operation(
+                f"INSERT INTO {name} SELECT {delta_id(target.transaction)}, * FROM {ROWS_NAME}", rows=rows
+            )
+            insert = partial(apply, target.connection, operation)
+            if len(rows.data) >= _OVERLAPPED_BYTES:
+                running.callback(meanwhile(insert, "duckraft-deltas"))
+            else:
+                insert()
+            target.record(operation)

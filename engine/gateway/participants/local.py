@@ -123,7 +123,7 @@ class LocalParticipant:
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
-        results, settings = [], self._settings(table, sql, parameters)
+        results, captures, settings = [], [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
             text = with_values(next(iter(writers.values())).connection, sql)
             statement = ShardStatement(self._gateway, table, text, parameters)
@@ -137,9 +137,12 @@ class LocalParticipant:
                     done.rows = result.rowcount
                 if result.rowcount:
                     writer.record(operation)
-                if capture:
-                    capture.finish(self._transactions, has_changed=bool(result.rowcount))
+                if capture and result.rowcount:
+                    captures.append(capture)
+                elif capture:
+                    capture.changes.close()
                 results.append(result)
+            ShardCapture.finish(captures, self._transactions)
         return results
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
@@ -169,8 +172,10 @@ class LocalParticipant:
                     results.append(run())
                 writer.record(operation(chunk))
             statement.check(writer, sum(result.rowcount for result in results))
-            if capture:
-                capture.finish(self._transactions, has_changed=bool(results))
+            if capture and results:
+                ShardCapture.finish([capture], self._transactions)
+            elif capture:
+                capture.changes.close()
         return combined("", results)
 
     def prepare_load(self, table: Table) -> None:
@@ -210,8 +215,7 @@ class LocalParticipant:
                 return int(count)
 
             yield load
-        for capture in captures:
-            capture.finish(self._transactions, has_changed=True)
+        ShardCapture.finish(captures, self._transactions)
 
     def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
         """Divide a load into statements. Those of a sorted table hold their rows in memory, on all shards at once."""

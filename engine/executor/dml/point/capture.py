@@ -43,9 +43,10 @@ class PointCapture:
         if self._streamed:
             values = [(weight, *map(row.__getitem__, self._streamed)) for weight, row in rows]
             transaction.write_set(number).captured.append(Operation(CAPTURED, [*self._key, values]))
+        id_ = delta_id(transaction.log_id) if self._deltas else 0
         for delta, layout, positions in self._deltas:
             if changed is None or any(at in changed for at in positions):
-                place, id_ = delta.placements[0], delta_id(transaction.log_id)
+                place = delta.placements[0]
                 note_append(transaction, delta, place)
                 writes = transaction.write_set(place)
                 for weight, row in rows:

@@ -13,7 +13,8 @@ from .model import assert_current, create, is_stored, rows
 pytestmark = pytest.mark.sql
 
 _ROWS = """
-    SELECT range AS id, range % 3 AS k, nullif(range * 37 % 23, 5)::INT AS v, (range * 7.31 % 50 - 20)::DECIMAL(9, 2) AS d,
+    SELECT range AS id, range % 3 AS k, nullif(range * 37 % 23, 5)::INT AS v,
+        (range * 7.31 % 50 - 20)::DECIMAL(9, 2) AS d,
         range % 11 / 4 AS f, chr(97 + (range % 5)::INT) AS s, TIMESTAMP '2026-01-01' + to_hours(range) AS ts
     FROM range({}, {})
 """
@@ -30,7 +31,8 @@ _ROWS = """
         "bool_or(v > 21), bool_and(v > 0), count_if(v > 99), count_if(v > 3) FILTER (false), bit_or(v), bit_xor(v)",
         "avg(ts), avg(to_days(v)), regr_count(v, f), product(f + 1), fsum(f), var_pop(v), arg_max([v], id)",
         "approx_count_distinct(v) FILTER (v > 99), regr_count(v, f) FILTER (k = 1), approx_quantile(k, 0.5) >= 0",
-        "list_sort(approx_top_k(s, 5)), any_value(k) >= 0, sum(v::BIGNUM), sum(v > 3), arg_max(s::ENUM('a', 'b', 'c', 'd', 'e'), id)",
+        "list_sort(approx_top_k(s, 5)), any_value(k) >= 0, sum(v::BIGNUM), sum(v > 3),"
+        " arg_max(s::ENUM('a', 'b', 'c', 'd', 'e'), id)",
         "histogram(v), mad(v), max(v, 3), quantile(v, [0.1, 0.9]), count(DISTINCT v), median(v), median(ts)",
         "string_agg(s, '-' ORDER BY id), first(v ORDER BY ts), list(v ORDER BY v) FILTER (f > 1), min(k)",
     ],

@@ -81,6 +81,7 @@ def test_it_means_what_its_query_means(session, sql):
         ("SELECT count(*) FROM t LEFT JOIN (SELECT k, 1 FROM u) USING (k)", "computed columns"),
         ("WITH RECURSIVE c AS (SELECT k FROM t UNION FROM c) FROM c", "recursive"),
         ("SELECT id FROM t WHERE random() < 0.5", "random()"),
+        ("SELECT list(k), list(v) FROM t", "list() without ORDER BY"),
         ("SELECT v.sum() FROM t", "write sum("),
         ("SELECT t FROM t", "whole row"),
         ("SELECT max(COLUMNS('k')) FROM t", "COLUMNS"),

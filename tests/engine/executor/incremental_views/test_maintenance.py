@@ -156,3 +156,23 @@ def test_it_survives_reopening_and_a_restore(tmp_path):
         with Database.open(tmp_path / name) as database:
             assert rows(database.session(), "SELECT n, most FROM m ORDER BY k") == [(8, 14), (8, 99)]
             assert_current(database.session(), "m", TOTALS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [500, 300_000])
+def test_batches_and_loads_reach_all_views_through_the_wal(tmp_path, count):
+    views = {"m": TOTALS, "n": "SELECT count(*) FROM t", "o": "SELECT sum(id), count(v) FROM t"}
+    with Database.open(tmp_path / "data") as database:
+        session = fill(database.session())
+        for name in "no":
+            create(session, name, views[name])
+        rows(session, f"SET GLOBAL archive = '{tmp_path / 'archive'}'")
+        rows(session, f"INSERT INTO t (v, id) SELECT range / 3, range + 100 FROM range({count})")
+        rows(session, "BEGIN", f"INSERT INTO t (id, k) SELECT -1 - range, '7' FROM range({count})")
+        assert rows(session, "FROM n") == [(20 + 2 * count,)]
+        rows(session, "COMMIT")
+    restore(str(tmp_path / "archive"), tmp_path / "restored")
+    for folder in ("data", "restored"):
+        with Database.open(tmp_path / folder) as database:
+            for name, sql in views.items():
+                assert_current(database.session(), name, sql)

@@ -63,6 +63,19 @@ def test_expired_rows_stay_counted_and_deleted_rows_do_not(database, session):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("source", ["whole JOIN t USING (id)", "child"])
+def test_a_ttl_whose_deletes_a_rollup_would_miss_is_refused(session, source):
+    rows(
+        fill(session),
+        "ALTER TABLE t ADD PRIMARY KEY (id)",
+        "CREATE TABLE child (id BIGINT REFERENCES t ON DELETE CASCADE)",
+    )
+    create(session, KEPT, f"SELECT count(*) FROM {source}")
+    with pytest.raises(Error, match="expire uncounted"):
+        rows(session, TTL)
+
+
+@pytest.mark.slow
 def test_rows_do_not_expire_while_they_cannot_be_counted(session):
     create(fill(session), KEPT, "SELECT sum(CAST(v AS TINYINT)) FROM t")
     rows(session, "UPDATE t SET v = 1000 WHERE id = 0", TTL)
@@ -98,6 +111,7 @@ def test_backups_exports_and_dumps_keep_the_expired_rows(tmp_path):
     [
         ("SELECT ts::DATE, count(*) FROM t GROUP BY 1", "time zone"),
         ("SELECT id FROM t", "without aggregates"),
+        ("SELECT count(*), EXISTS (FROM t WHERE id = 0) FROM t", "outside of an aggregation"),
         ("SELECT count(*) FROM t JOIN t AS u USING (k)", "this join"),
     ],
 )

@@ -51,6 +51,14 @@ def database(database_with, monkeypatch):
         ("SELECT sum(v) AS kind FROM positive HAVING kind > 5", True),
         ("SELECT id, (SELECT sum(v) FROM positive) FROM t WHERE id < 2", True),
         ("SELECT count(*), sum(v) FROM positive WHERE kind = 9", True),
+        ("SELECT kind * 10 AS kind, count(*) FROM positive GROUP BY 1 HAVING kind * 10 > 10", True),
+        ("SELECT 1 = kind, count(*) FROM positive GROUP BY GROUPING SETS ((kind = 1), (kind))", False),
+        ("SELECT kind, count(*) FROM positive GROUP BY ROLLUP (1, kind)", False),
+        (
+            "SELECT (SELECT kind AS z FROM positive WHERE z = 1 GROUP BY 1 ORDER BY 1 LIMIT 1) FROM (SELECT 1 z)",
+            False,
+        ),
+        ("SELECT kind AS a, sum(v) FROM positive WHERE " + "a + " * 100 + "1 > 0 GROUP BY 1", False),
         ("SELECT sum(v) FROM t", False),
         ("SELECT sum(v) FROM positive WHERE v > 1", False),
         ("SELECT max(v) FROM positive", False),
@@ -84,6 +92,27 @@ def test_a_parameter_is_judged_by_its_value(session):
             views,
             [(count,)],
         )
+
+
+def test_equal_keys_that_a_query_can_tell_apart_do_not_answer_it(session):
+    rows(session, "CREATE TABLE z (i INTERVAL)", "INSERT INTO z VALUES ('1 month'), ('30 days')")
+    create(session, "lengths", "SELECT i, count(*) FROM z GROUP BY 1")
+    assert rows(session, "SELECT day(i), count(*) FROM z GROUP BY 1 ORDER BY 1") == [(0, 1), (30, 1)]
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("zone", ["Asia/Kolkata", "UTC"])
+def test_postgresql_clients_get_the_days_of_their_zone(session, zone):
+    rows(session, f"SET TimeZone = '{zone}'", "CREATE TABLE z AS SELECT v, ts::TIMESTAMPTZ AS ts FROM t")
+    rows(session, "SET dialect = 'postgresql'")
+    create(
+        session, "hours", "SELECT date_trunc('hour', ts) AS h, avg(v), count(DISTINCT v) FROM z GROUP BY 1"
+    )
+    sql = "SELECT date_trunc('day', ts), sum(v) / count(*), count(DISTINCT v) FROM z GROUP BY 1 ORDER BY 1"
+    for reader in (zone, "America/Lima"):
+        with without_rewrite(session):
+            wanted = rows(session, f"SET TimeZone = '{reader}'", sql)
+        assert (rows(session, sql), is_stored(session, f"({sql})")) == (wanted, reader == zone)
 
 
 def falsify(database):
