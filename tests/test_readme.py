@@ -22,7 +22,7 @@ def run(folder: Path, *command: str) -> str:
 
 def test_the_first_commands_and_then_the_python_run_on_one_database(tmp_path: Path) -> None:
     (first,) = re.findall(
-        r"^```sh\n(printf .*?)^```\n\n```text\n(.*?)^```$", README, re.MULTILINE | re.DOTALL
+        r"^```sh\n(duckraft shop <<.*?)^```\n\n```text\n(.*?)^```$", README, re.MULTILINE | re.DOTALL
     )
     commands, printed = first
     shell = f'set -e; duckraft() {{ "{sys.executable}" -m duckraft.shell "$@"; }}\n'

@@ -1,4 +1,5 @@
-"""A rolling upgrade from an earlier revision, as `docs/install.md` describes it, while a bank's clients use all nodes.
+"""A rolling upgrade from an earlier revision, as `docs/upgrading.md` describes it, while a bank's clients use all
+nodes.
 
 The nodes find the program by a link, which is then pointed at this revision. A revision without RESTART CLUSTER is
 upgraded by hand. Finally REWRITE converts the tables, still under load.

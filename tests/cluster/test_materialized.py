@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from duckraft.proxy.client import connect_remote
-from tests.engine.executor.incremental_views.model import assert_current, is_stored, rows
+from tests.engine.executor.incremental_views.model import assert_current, assert_equal, is_stored, rows
 
 from .operations import operated, wait_for
 from .processes import PATIENCE_S
@@ -33,19 +33,24 @@ def test_jobs_go_on_at_the_next_primary(tmp_path):
                 session.execute(sql).close()
             assert session.execute("SELECT count(*), max(n) FROM ids, counted").fetchall() == [(10, 10)]
         other.ask("CREATE TABLE brief (created TIMESTAMPTZ) SHARD BY EVENLY")
+        other.ask(
+            "CREATE INCREMENTAL MATERIALIZED VIEW seen WITH (keep_expired) AS SELECT count(*) FROM brief"
+        )
         other.ask("ALTER TABLE brief SET (ttl = '1 second', ttl_column = created)")
         primary.kill()
         wait_for(lambda: other.ask("SHOW JOBS WHERE last_run_at IS NULL") == [])
         other.ask(_INSERT.format(10, 12))
         other.ask("INSERT INTO brief VALUES (now()), (now() + INTERVAL 1 DAY)")
         wait_for(lambda: other.ask("SELECT n, (SELECT count(*) FROM brief) FROM counted") == [(12, 1)])
+        other.ask("CREATE TABLE copied AS FROM seen, current")
+        assert other.ask("FROM copied") == [(2, 12, 11)]
         with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
             assert_current(session, "current", _TOTALS)
             (group,), *_ = other.ask("SELECT group_name FROM duckraft.groups")
             for placement in (f"ON GROUPS ({group})", "ON ALL NODES"):
                 other.ask(f"ALTER TABLE t SHARD BY HASH (id) {placement}")
                 other.ask("DELETE FROM t WHERE id = (SELECT max(id) FROM t)")
-                assert rows(session, "FROM current") == rows(session, _TOTALS)
+                assert_equal(session, "current", _TOTALS)
             wait_for(lambda: is_stored(session, "current"))
             assert rows(session, "DELETE FROM t WHERE id = 9", "FROM current") == [(9, 8)]
         assert operator.cluster.bugs() == []

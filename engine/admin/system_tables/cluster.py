@@ -27,7 +27,7 @@ def _nodes(gateway: Gateway) -> Sequence[Row]:
         ailments = ailments_of_machine(gateway)
         health = max(0, 100 - sum(cost for cost, _ in ailments))
         why = ", ".join(what for _, what in ailments) or None
-        itself = (__version__, health, None, None, duck.VERSION, False, why)
+        itself = (__version__, health, None, None, duck.VERSION, False, why, why)
         return [(LOCAL_NODE, "primary", "up", False, None, None, *itself)]
     return [
         (
@@ -43,7 +43,7 @@ def _nodes(gateway: Gateway) -> Sequence[Row]:
             rounded(node.clock_ahead_s),
             node.duckdb or None,
             node.state == "draining",
-            ", ".join(node.ailments) or None,
+            *[", ".join(node.ailments) or None] * 2,
         )
         for node in gateway.cluster.nodes()
     ]
@@ -152,7 +152,8 @@ _NODE = (
         "BOOLEAN",
         "whether it is drained, and so may be down without an alert",
     ),
-    Shown("ailments", "VARCHAR", "problems that lower its health, such as low disk space"),
+    Shown("ailments", "VARCHAR", "same as `health_problems`"),
+    Shown("health_problems", "VARCHAR", "problems that lower its health, such as low disk space"),
 )
 
 TABLES = (
@@ -240,8 +241,9 @@ TABLES = (
             Shown("lag_s", "DOUBLE", "as in `replicas`"),
             Shown("health", "INTEGER", "as in `nodes`"),
             Shown("ailments", "VARCHAR", "as in `nodes`"),
+            Shown("health_problems", "VARCHAR", "as in `nodes`"),
         ),
-        group_replicas,
+        lambda gateway: [(*one, one.ailments) for one in group_replicas(gateway)],
     ),
     SystemTable(
         "events",

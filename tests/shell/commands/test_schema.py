@@ -111,7 +111,7 @@ def test_what_an_attached_database_has_is_not_listed(shell: Interpreter, capsys:
     [
         ("SHOW TABLES", {"table_name", "strategy", "shard_key", "shards", "rows"}),
         ("SHOW SHARDS", {"table_name", "shard", "holds", "bytes"}),
-        ("SHOW NODES", {"node", "role", "status", "ailments"}),
+        ("SHOW NODES", {"node", "role", "status", "health_problems"}),
         ("SHOW STATEMENTS", {"statement", "calls", "errors", "total_ms"}),
         ("SHOW SESSIONS", {"session", "user_name", "protocol", "statement"}),
     ],

@@ -64,9 +64,9 @@ def test_each_group_that_answers_tells_its_replicas(database: Database, groups: 
     replaced = replace(groups.within.members["n2.2"], name="n2.0", is_present=False)
     groups.within.members["n2.0"] = replaced
     assert database.session().execute("SHOW GROUP_REPLICAS").fetchall() == [
-        ("east", "n1", "primary", True, True, 0, 0.0, 100, None),
-        ("east", "n2", "replica", True, True, 512, 0.25, 100, None),
-        ("east", "n3", "replica", True, True, 512, 0.25, 100, None),
+        ("east", "n1", "primary", True, True, 0, 0.0, 100, None, None),
+        ("east", "n2", "replica", True, True, 512, 0.25, 100, None, None),
+        ("east", "n3", "replica", True, True, 512, 0.25, 100, None, None),
     ]
 
 

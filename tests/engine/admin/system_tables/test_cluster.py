@@ -22,7 +22,7 @@ def joined(database: Database) -> FakeCluster:
 
 
 def test_a_database_without_a_cluster_is_one_node(session: Session) -> None:
-    itself = (__version__, 100, None, None, duck.VERSION, False, None)
+    itself = (__version__, 100, None, None, duck.VERSION, False, None, None)
     row = ("local", "primary", "up", False, None, None, *itself)
     assert session.execute("SHOW NODES").fetchall() == [row]
     assert session.execute("SHOW PRIMARY").fetchall() == [row]
@@ -35,7 +35,7 @@ def test_a_disk_that_is_nearly_full_ails_a_database_on_it(
 ) -> None:
     monkeypatch.setattr(machine, "_DISK_LOW", 1.1)
     with Database.open(tmp_path) as database, database.session() as session:
-        asked = "SELECT health <= 80, ailments LIKE '%the disk is%' FROM duckraft.nodes"
+        asked = "SELECT health <= 80, health_problems LIKE '%the disk is%' FROM duckraft.nodes"
         assert session.execute(asked).fetchall() == [(True, True)]
 
 

@@ -84,21 +84,22 @@ def test_a_table_is_made_anew(
 
 
 @pytest.mark.parametrize(
-    ("alteration", "sqlstate"),
+    ("alteration", "sqlstate", "named"),
     [
-        ("ADD CONSTRAINT few CHECK (a < 5)", "23514"),
-        ("ADD COLUMN d INT DEFAULT 5 CHECK (d > 5)", "23514"),
-        ("ALTER c TYPE DATE", "22007"),
-        ("DROP CONSTRAINT nosuch", "42704"),
-        ("DROP nosuch", "42703"),
+        ("ADD CONSTRAINT few CHECK (a < 5)", "23514", "a < 5"),
+        ("ADD COLUMN d INT DEFAULT 5 CHECK (d > 5)", "23514", "d > 5"),
+        ("ALTER c TYPE DATE", "22007", "date"),
+        ("DROP CONSTRAINT nosuch", "42704", "nosuch"),
+        ("DROP nosuch", "42703", "nosuch"),
     ],
 )
 def test_what_the_rows_do_not_allow_changes_nothing(
-    database: Database, session: Session, alteration: str, sqlstate: str
+    database: Database, session: Session, alteration: str, sqlstate: str, named: str
 ) -> None:
     before, catalog, asked = contents(database), database.catalog, rows(session, ASKED)
     error = error_of(session, f"ALTER TABLE t {alteration}")
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate
+    assert named in error.message
     assert "__duckraft" not in error.message
     assert (contents(database), database.catalog.tables, rows(session, ASKED)) == (
         before,

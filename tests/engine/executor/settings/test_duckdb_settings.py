@@ -36,16 +36,12 @@ def database(database_with) -> Database:
         ("SET VARIABLE x = [1, 2]::UTINYINT[]", "typeof(getvariable('x'))", "UTINYINT[]"),
         ("SET memory_limit = '1GB'", "current_setting('memory_limit')", "953.6 MiB"),
         ("SET enable_progress_bar = false", "current_setting('enable_progress_bar')", False),
-        ("SET SESSION errors_as_json_not_there = 1", "1", 1),
         ("PRAGMA disable_progress_bar", "current_setting('enable_progress_bar')", False),
     ],
 )
 def test_a_setting_holds_at_the_gateway_and_on_shards(
     session: Session, sql: str, expression: str, value: object, used_before: bool
 ) -> None:
-    if "not_there" in sql:
-        assert error_of(session, sql)
-        return
     if used_before:
         rows(session, ON_A_SHARD.format("1"))
     session.execute(sql)
@@ -61,7 +57,14 @@ def test_reset_undoes_a_setting_everywhere(session: Session) -> None:
 
 
 def test_a_setting_that_fails_is_not_remembered(session: Session) -> None:
-    for sql in ("SET nosuch = 1", "RESET nosuch", "SET threads = 'many'", "PRAGMA nosuch", "USE"):
+    for sql in (
+        "SET nosuch = 1",
+        "SET SESSION nosuch = 1",
+        "RESET nosuch",
+        "SET threads = 'many'",
+        "PRAGMA nosuch",
+        "USE",
+    ):
         assert error_of(session, sql)
     assert rows(session, ON_A_SHARD.format("k")) == [(1,)]
 
