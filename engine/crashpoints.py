@@ -1,14 +1,12 @@
-"""Crash points: named places at which a test has this very process killed.
+"""Crash points are named places in the code at which a test can kill the process.
 
-`reach("decision-synced")` stands in the engine's code where a crash is most telling. If the environment variable
-DUCKRAFT_CRASH_POINT says `decision-synced`, the process kills itself there by SIGKILL, so nothing is flushed and no
-`finally` runs; with `decision-synced:3` it does so the third time it gets there, counted over all threads. With
-`@DIRECTORY`, any point is armed by creating a file of its name there, and kills the one process that deletes the file.
+The engine calls `reach("decision-synced")` where a crash is most likely to expose a bug. If the environment variable
+DUCKRAFT_CRASH_POINT is `decision-synced`, the process sends itself SIGKILL there, so nothing is flushed and no
+`finally` runs. With `decision-synced:3` it does so on the third hit, counted over all threads. With `@DIRECTORY`, any
+point is armed by creating a file of its name there, and kills the one process that deletes the file.
 
-Promises: every name that `reach()` is called with is in NAMES, so that tests can try each one. An unarmed `reach()` is
-one comparison (50 ns). Names that do not exist, or counts that are no numbers, end the process when it starts, since a
-test that waits for a crash would wait for ever.
-Leaves to others: where the names stand (`transactions`, `storage`); what must hold after the crash (the tests).
+Every name passed to `reach()` is in `NAMES`, so that tests can try each one. An unarmed `reach()` costs one comparison
+(50 ns). An unknown name or invalid count fails at startup, since a test would otherwise wait forever for the crash.
 """
 
 from __future__ import annotations
@@ -49,17 +47,17 @@ NAMES: Mapping[str, str] = {
     "migration-deleting": "the new WAL is in force; a file of the per-shard logs is about to be deleted",
     "recovery-replayed": "a shard has replayed the WAL; the database is not open yet",
 }
-"""Every crash point, with what has happened when it is reached. The order is that of a transaction's life."""
+"""This maps each crash point to the state in which it is reached, in the order of a transaction's life."""
 
 
 def reach(name: str) -> None:
-    """Die here if the crash point `name` is armed and this is the time that was asked for."""
+    """Kill the process if the crash point `name` is armed and has been hit the requested number of times."""
     if _armed is not None:
         _die_if_due(name, _armed)
 
 
 def parse(value: str) -> tuple[str, int]:
-    """The name and the count in a value of DUCKRAFT_CRASH_POINT; without a count it is 1. Raises ValueError."""
+    """Parse a value of DUCKRAFT_CRASH_POINT into a name and a count (1 by default). Raises ValueError."""
     name, _, count = value.partition(":")
     if name not in NAMES:
         raise ValueError(f"{VARIABLE}: unknown crash point {name!r}; valid names are {', '.join(NAMES)}")
@@ -79,7 +77,7 @@ def _die_if_due(name: str, armed: str) -> None:
 
 _armed: str | None = None
 _due = 0
-_reached = itertools.count(1)  # Its next() is atomic, so two threads never count the same.
+_reached = itertools.count(1)  # next() is atomic, so two threads never get the same count.
 if os.environ.get(VARIABLE, "").startswith("@"):
     _armed = os.environ[VARIABLE]
 elif VARIABLE in os.environ:

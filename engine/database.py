@@ -1,4 +1,4 @@
-"""The one way in: a database, opened from a directory or made in memory, and its sessions."""
+"""This module is the engine's entry point: it opens a database, on disk or in memory, and creates its sessions."""
 
 from __future__ import annotations
 
@@ -46,14 +46,17 @@ if TYPE_CHECKING:
 
 
 class Database:
-    """A sharded database embedded in this process. Also a context manager. main: see `open_beside`."""
+    """A `Database` is a sharded database embedded in this process. It is also a context manager.
+
+    `main` is the server's main database if this is an additional one (see `open_beside`).
+    """
 
     def __init__(self, gateway: Gateway, main: Database | None = None) -> None:
         self.gateway = gateway
         self._plans: PlanCache | None = None
         self._sessions: list[Session] = []
         self._numbers: Iterator[int] = itertools.count(1) if main is None else main._numbers
-        """Of sessions. The databases of a server share them: they are what clients cancel statements by."""
+        """The databases of a server share the session counter, because clients cancel statements by session number."""
         self._main = main
         self._closed = False
         self._lock = threading.Lock()
@@ -75,7 +78,7 @@ class Database:
             self._follow_archive()
         self._resume()
         if gateway.catalog.standby is not None:
-            from .backup.standby.standby import Standby  # Late: few databases are one.
+            from .backup.standby.standby import Standby  # Imported lazily: few databases are standbys.
 
             gateway.standby = Standby(gateway, self._resume)
 
@@ -89,14 +92,15 @@ class Database:
         memory_limit: str | None = None,
         instance_of: Callable[[], duck.Connection] | None = None,
     ) -> Database:
-        """Open the database in the directory `path`, making a new one where there is none.
+        """Open the database in the directory `path`, creating it if necessary.
 
-        None, or `:memory:` as for the clients of DuckDB and SQLite, keeps it in memory. shards: how many a new table
-        gets when it does not say; kept in the database until another number is given, 4 at first. threads,
-        memory_limit: for the DuckDB instance, such as 2 and '4GB'. instance_of: gives one that was opened with them
-        already (`gateway/instance.py`). Raises DirectoryInUseError, CatalogFileError,
-        MissingShardFileError or another OperationalError, each naming the file and what to do; ProgrammingError for
-        arguments that cannot be.
+        None or `:memory:` opens an in-memory database, as in DuckDB and SQLite. `shards` is the default shard count of
+        new tables; it is initially 4, and persists until another number is given. `threads` and `memory_limit`
+        configure the DuckDB instance, for example 2 and '4GB'. `instance_of` returns an instance that was already
+        opened with those limits (`gateway/instance.py`).
+
+        Raises DirectoryInUseError, CatalogFileError, MissingShardFileError or another OperationalError, each naming the
+        file and the remedy. Raises ProgrammingError for invalid arguments.
         """
         if isinstance(path, str) and "://" in path:
             raise ProgrammingError(
@@ -110,7 +114,7 @@ class Database:
         )
 
     def open_beside(self, name: str, path: Path | None) -> Database:
-        """Open or make another database of this one's server, with the same roles and limits. Raises as `open`."""
+        """Open or create another database on this server, with the same roles and limits. Raises like `open`."""
         instance_of = partial(open_instance, self.gateway.threads, self.gateway.transactions.memory.setting)
         gateway = open_gateway(path, self.catalog.default_shards, instance_of)
         gateway.name, gateway.server, gateway.databases = name, self.gateway.server, self.gateway.databases
@@ -121,12 +125,12 @@ class Database:
 
     @property
     def catalog(self) -> Catalog:
-        """The catalog in force."""
+        """Return the current catalog."""
         return self.gateway.catalog
 
     @property
     def plans(self) -> PlanCache:
-        """The plan cache that the sessions share."""
+        """Return the plan cache that the sessions share."""
         if self._plans is None:
             from .planner.cache import PlanCache
 
@@ -135,13 +139,13 @@ class Database:
 
     @cached_property
     def descriptions(self) -> Descriptions:
-        """What was told of statements without running them; the sessions share it."""
+        """Return the cache of statement descriptions that the sessions share."""
         from .commands.describe import Descriptions
 
         return Descriptions()
 
     def session(self, client: Client | None = None) -> Session:
-        """A new session. client: who it works for; None for the program that embeds the database."""
+        """Open a session for `client`. None stands for the program that embeds the database."""
         if self._closed:
             raise InterfaceError("the database is closed")
         return when_up(self.gateway, lambda _: self._new_session(client))
@@ -156,7 +160,7 @@ class Database:
             return session
 
     def _resume(self) -> None:
-        """Go on with what the catalog has an embedded database do by itself. A node begins when it serves."""
+        """Resume an embedded database's background work. A cluster node does this when it starts serving."""
         self.gateway.compactor.wake_for_sorted()
         if self.gateway.transactions.cluster_log is None:
             if self.catalog.alerts.defined:
@@ -164,13 +168,13 @@ class Database:
             self.resume_tasks()
 
     def resume_tasks(self) -> None:
-        """Go on with resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
+        """Resume resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
         if self.catalog.options or self.catalog.has_incremental_views:
             self._wake_jobs()
         if self.catalog.subscriptions:
             self.gateway.subscriptions.wake()
         if self.catalog.resharding.unfinished:
-            from .cluster.resharding.runner import Runners  # Late: few databases have any.
+            from .cluster.resharding.runner import Runners  # Imported lazily: rarely needed.
 
             self.gateway.shared(Runners).wake()
 
@@ -182,124 +186,126 @@ class Database:
         self.gateway.close_tasks()
 
     def _wake_jobs(self) -> None:
-        from .commands.jobs import Jobs  # Late: few databases have any.
+        from .commands.jobs import Jobs  # Imported lazily: few databases have jobs.
 
         if self.gateway.transactions.cluster_log is not None and self.gateway.cluster is None:
-            return  # A node that does not know its cluster yet would take itself for the primary.
+            return  # A node that does not know its cluster yet would assume that it is the primary.
         self._jobs = self.gateway.shared(Jobs)
-        with suppress(OperationalError):  # There is no room for a thread; the next call tries again.
+        with suppress(OperationalError):  # The thread cannot be started; the next call retries.
             self._jobs.wake()
 
     def _subscription_service(self) -> SubscriptionService:
-        # Without the lock: `close` holds it while it waits for statements, which may be asking for this.
+        # This must not take the lock: `close` holds it while waiting for statements, which may call this method.
         self._subscriber = self.gateway.shared(self._new_subscription_service)
         return self._subscriber
 
     def _new_subscription_service(self, gateway: Gateway) -> SubscriptionService:
-        from .cdc.mirror.service import SubscriptionService  # Late: it needs Arrow and the planner.
+        # Imported lazily: it needs Arrow and the planner.
+        from .cdc.mirror.service import SubscriptionService
 
         return SubscriptionService(gateway, self.session)
 
     def _follow_archive(self) -> None:
-        from .backup.archiver import Archiver  # Late: few databases have an archive.
+        from .backup.archiver import Archiver  # Imported lazily: few databases have an archive.
 
         self.gateway.shared(Archiver).follow()
 
-    # The parts, whose methods are what admin statements call.
+    # These properties form the admin API, whose methods the administrative statements call.
 
     @cached_property
     def sharding(self) -> Sharding:
-        """Tables and their shards."""
+        """Return the API for tables and their shards."""
         from .admin.sharding import Sharding
 
         return Sharding(self.gateway, self.queries.run)
 
     @cached_property
     def queries(self) -> Queries:
-        """Where a statement goes, how it is run, and running it."""
+        """Return the API for routing, explaining and running statements."""
         from .admin.queries import Queries
 
         return Queries(self.session)
 
     @cached_property
     def transactions(self) -> Transactions:
-        """Beginning and ending transactions; seeing and ending those of others."""
+        """Return the API for transaction control, and for listing and ending other sessions' transactions."""
         from .admin.transactions import Transactions
 
         return Transactions(self.gateway, self.session)
 
     @cached_property
     def coordination(self) -> Coordination:
-        """Advisory locks, settings of the whole database and of its cluster, members."""
+        """Return the API for advisory locks, database and cluster settings, and membership."""
         from .admin.coordination import Coordination
 
         return Coordination(self.gateway, self.queries.run)
 
     @cached_property
     def replication(self) -> Replication:
-        """The replicas of the cluster: how far they are, whether they hold the same, when commits are good."""
+        """Return the API for replication lag, replica verification and the commit acknowledgment mode."""
         from .admin.replication import Replication
 
         return Replication(self.gateway, self.queries.run)
 
     @cached_property
     def failover(self) -> Failover:
-        """Which node of the cluster is the primary, and which nodes take part."""
+        """Return the API for managing the cluster's primary and its nodes."""
         from .admin.failover import Failover
 
         return Failover(self.gateway)
 
     @cached_property
     def access(self) -> Access:
-        """Users and roles, what they may do, what they have done."""
+        """Return the API for users, roles, privileges and the audit log."""
         from .admin.access import Access
 
         return Access(self.gateway, self.queries.run)
 
     @cached_property
     def monitoring(self) -> Monitoring:
-        """Who is connected, what they do, how the database and its server are."""
+        """Return the API for sessions, their activity, and the health of the database and server."""
         from .admin.monitoring import Monitoring
 
         return Monitoring(self.gateway, self.queries.run)
 
     @cached_property
     def backups(self) -> Backups:
-        """The archive, its base backups, and bringing tables back."""
+        """Return the API for the archive, base backups and table restores."""
         from .admin.backups import Backups
 
         return Backups(self.session)
 
     @cached_property
     def subscriptions(self) -> Subscriptions:
-        """Live mirrors of PostgreSQL publications."""
+        """Return the API for live mirrors of PostgreSQL publications."""
         from .admin.subscriptions import Subscriptions
 
         return Subscriptions(self.session)
 
     @cached_property
     def _backup_service(self) -> BackupService:
-        from .backup.service import BackupService  # Late: few databases have an archive.
+        from .backup.service import BackupService  # Imported lazily: few databases have an archive.
 
         return BackupService(self.gateway, self.session)
 
     def _alerts_session(self, owner: str) -> Session:
-        """A session in which conditions of alerts are looked at, with the rights of their owner."""
+        """Open a session that evaluates alert conditions with the privileges of their owner."""
         session = self.session(Client(owner, "alerts" if owner else EMBEDDED, application="alerts"))
         session.is_counted = False
         return session
 
     def _session_beside(self, client: Client) -> PrimarySession:
-        """A session that works for another one, and is handed no rows."""
+        """Open an internal session that works on behalf of another session. No rows are uploaded to it."""
         session = self.session(client)
         session.is_counted = False
         return cast("PrimarySession", session)
 
     def close(self) -> None:
-        """Close the sessions, write everything to the shard files, give the directory up. Closing twice is fine."""
+        """Close the sessions, checkpoint the shard files and release the directory. This is idempotent."""
         if self.gateway.standby is not None:
             self.gateway.standby.close()
-        self.gateway.close_alerts()  # Before the lock is taken: it may be opening a session.
+        # This precedes the lock, because the alert thread may be opening a session.
+        self.gateway.close_alerts()
         self.close_tasks()
         if self._main is not None:
             self.gateway.access.stop_following()
@@ -307,7 +313,8 @@ class Database:
             if not self._closed:
                 self._closed = True
                 for session in self._sessions:
-                    session.cancel()  # Before the first is closed, which may be what others wait for.
+                    # Cancel all sessions before closing any, since they may be waiting for each other.
+                    session.cancel()
                 for session in self._sessions:
                     session.close()
                 self.gateway.close_archiver()
@@ -317,7 +324,7 @@ class Database:
 
     @property
     def closed(self) -> bool:
-        """Whether `close` was called."""
+        """Return whether `close` was called."""
         return self._closed
 
     def __enter__(self) -> Database:
@@ -328,7 +335,8 @@ class Database:
 
 
 def _moot_alerts(gateway: Gateway) -> set[str]:
-    from .admin.measurements.inactive_alerts import moot_alerts  # Late: most programs never evaluate alerts.
+    # Imported lazily: most programs never evaluate alerts.
+    from .admin.measurements.inactive_alerts import moot_alerts
 
     return moot_alerts(gateway)
 
@@ -336,7 +344,8 @@ def _moot_alerts(gateway: Gateway) -> set[str]:
 def _locate(
     gateway: Gateway, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]
 ) -> set[int] | None:
-    from .gateway.constraints.locator import locate  # Late: few tables have such keys.
+    """Return the shards that may hold the given values of a unique key, or None if they are unknown."""
+    from .gateway.constraints.locator import locate  # Imported lazily: few tables have such keys.
 
     located = locate(gateway, table, key, values)
     return None if located is None else located.shards

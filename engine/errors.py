@@ -1,10 +1,9 @@
-"""Every error duckraft raises, and what may be done about each; and what a statement that succeeds has to tell.
+"""This module defines duckraft's errors, and the notices of statements that succeed.
 
-Promises: each error carries an SQLSTATE, and where they help a hint, a position in the statement (counted in
-characters from 1), and a detail; `retryable` says whether the same statement may succeed when it is sent again
-unchanged; `outcome_known` is False only when a write may or may not have happened.
-The classes follow DB-API 2.0 (PEP 249), so that Python programs can catch the standard names.
-Leaves to others: turning DuckDB's exceptions into these (`storage/duck.py`), printing them (`shell`, `proxy`).
+Each error carries an SQLSTATE, and optionally a hint, a detail and a position in the statement. The classes follow
+DB-API 2.0 (PEP 249), so that Python programs can catch the standard names.
+
+`storage/duck.py` translates DuckDB's exceptions into these classes, and `shell` and `proxy` display them.
 """
 
 from __future__ import annotations
@@ -20,9 +19,9 @@ from .lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """What the user of a statement should know, although it has done its work.
+    """A `Notice` is a message to the user from a statement that has succeeded.
 
-    The fields are those of an `Error`. severity: a WARNING is about something that is probably not as it was meant.
+    The fields are those of an `Error`. A `severity` of WARNING flags something that was probably unintended.
     """
 
     message: str
@@ -36,14 +35,14 @@ class Notice:
 
 
 class Warning(Exception):  # noqa: A001  (the name is fixed by DB-API 2.0)
-    """DB-API 2.0: an important warning. In the `messages` of a cursor its one argument is the `Notice`."""
+    """This is the warning class of DB-API 2.0. In a cursor's `messages`, its only argument is the `Notice`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Violated:
-    """What a row would violate, as far as it is known.
+    """This identifies the constraint that a row would violate, as far as it is known.
 
-    constraint: its name. column: only where no other could be at fault.
+    `constraint` is the constraint's name. `column` is set only if no other column could be at fault.
     """
 
     schema: str
@@ -53,7 +52,7 @@ class Violated:
 
 
 class Reason(StrEnum):
-    """A reason tells another node which refusal an error is, where its SQLSTATE does not."""
+    """A `Reason` lets another node distinguish rejections that share an SQLSTATE."""
 
     CATALOG_CHANGED = "catalog changed"
     CHECKPOINTING = "checkpointing"
@@ -63,13 +62,15 @@ class Reason(StrEnum):
 
 
 class Error(Exception):
-    """Base of every error that duckraft raises on purpose.
+    """This is the base class of every error that duckraft raises on purpose.
 
-    message: one or more lines for a person, without trailing newline.
-    sqlstate: five characters of the SQL standard or of PostgreSQL's appendix A.
-    hint: what to do about it. detail: more about what happened. position: 1-based character offset
-    into the statement that was given. retryable: sending the same statement again may succeed.
-    outcome_known: False if the effect of the statement is unknown. violated: the constraint that would not hold.
+    - `message` is human-readable text without a trailing newline.
+    - `sqlstate` is a five-character code from the SQL standard or PostgreSQL's appendix A.
+    - `hint` suggests a remedy, and `detail` says more about what happened.
+    - `position` is a 1-based character offset into the submitted statement.
+    - `retryable` means that the unchanged statement may succeed if it is retried.
+    - `outcome_known` is False only if a write may or may not have taken effect.
+    - `violated` identifies the violated constraint.
     """
 
     sqlstate = "XX000"
@@ -112,22 +113,22 @@ class Error(Exception):
 
     @property
     def is_undone(self) -> bool:
-        """Whether it is certain that what was asked for has not happened, and never will."""
+        """Return whether the request has certainly not taken effect, and never will."""
         return self.outcome_known
 
 
 class InterfaceError(Error):
-    """The caller used the Python interface wrongly, such as a cursor that is closed."""
+    """The caller misused the Python interface, for example by using a closed cursor."""
 
     sqlstate = "08000"
 
 
 class DatabaseError(Error):
-    """Anything that went wrong in the database."""
+    """This is the base class of errors that occur in the database."""
 
 
 class DataError(DatabaseError):
-    """A value does not fit: out of range, not convertible, division by zero."""
+    """A value is out of range, cannot be converted, or is otherwise invalid, as in a division by zero."""
 
     sqlstate = "22000"
 
@@ -139,13 +140,13 @@ class OperationalError(DatabaseError):
 
 
 class IntegrityError(DatabaseError):
-    """A constraint of the schema would not hold."""
+    """A constraint would be violated."""
 
     sqlstate = "23000"
 
 
 class InternalError(DatabaseError):
-    """Something that must hold in duckraft does not: a bug, never the user's fault."""
+    """An invariant of duckraft is broken. This is always a bug, never the user's fault."""
 
     sqlstate = "XX000"
 
@@ -157,7 +158,7 @@ class ProgrammingError(DatabaseError):
 
 
 class NotSupportedError(DatabaseError):
-    """duckraft does not do this, and says what to do in its place."""
+    """duckraft does not support the feature. The error suggests an alternative."""
 
     sqlstate = "0A000"
 
@@ -169,7 +170,7 @@ class NoShardError(IntegrityError):
 
 
 class CatalogFileError(OperationalError):
-    """The catalog file is damaged, newer than this program, or at odds with the files beside it."""
+    """The catalog file is damaged, newer than this program, or inconsistent with the other files in its directory."""
 
     sqlstate = "XX001"
 
@@ -188,25 +189,25 @@ class MissingShardFileError(OperationalError):
 
 
 class LogDamagedError(OperationalError):
-    """A shard's log is damaged, incomplete, newer than this program, or another shard's."""
+    """The WAL is damaged or incomplete, is newer than this program, or belongs to another shard."""
 
     sqlstate = "XX001"
 
 
 class LogFailedError(OperationalError):
-    """A shard's log could not be made durable, and takes nothing more until the database is opened again."""
+    """The WAL could not be made durable, and accepts no more records until the database is reopened."""
 
     sqlstate = "58030"
 
 
 class NotShownError(OperationalError):
-    """The change is committed, but not visible yet. Only nodes of earlier versions raise this; later ones replay it."""
+    """The write is committed but not yet visible. Only nodes of earlier versions raise this; later ones replay it."""
 
     sqlstate = "58030"
 
     @property
     def is_undone(self) -> bool:
-        """It has happened."""
+        """Return False, because the write is committed."""
         return False
 
 
@@ -217,30 +218,30 @@ class QueryCanceledError(OperationalError):
 
 
 class LockTimeoutError(OperationalError):
-    """A lock was not to be had: in the time of `lock_timeout`, or at once for NOWAIT."""
+    """A lock could not be acquired within `lock_timeout`, or immediately with NOWAIT."""
 
     sqlstate = "55P03"
     retryable = True
 
 
 class SerializationError(OperationalError):
-    """The transaction cannot go on as if it ran alone; the whole of it may succeed when it is sent again."""
+    """The transaction conflicts with a concurrent one. Retrying the whole transaction may succeed."""
 
     sqlstate = "40001"
     retryable = True
 
 
 class DeadlockError(OperationalError):
-    """Transactions waited for each other, and this one was chosen to give way. It may be sent again."""
+    """The transaction was chosen as the victim of a deadlock. It may be retried."""
 
     sqlstate = "40P01"
     retryable = True
 
 
 class StoreUnavailableError(OperationalError):
-    """The coordination store cannot be reached, or most of its members cannot.
+    """The coordination store, or a majority of its members, is unreachable.
 
-    With `outcome_known=False` a change was sent and no answer came: it may have been made, or may yet be.
+    With `outcome_known=False`, a write was sent but not answered: it may have been applied, or may still be.
     """
 
     sqlstate = "57P03"
@@ -248,19 +249,19 @@ class StoreUnavailableError(OperationalError):
 
 
 class CompactedError(OperationalError):
-    """Changes of the coordination store were asked for that are so long ago that it has forgotten them."""
+    """The requested history of the coordination store has been compacted away."""
 
     sqlstate = "55000"
 
 
 class LeaseExpiredError(OperationalError):
-    """A lease in the coordination store is over, and with it all that was held by it."""
+    """A lease in the coordination store has expired, which releases everything that it held."""
 
     sqlstate = "55000"
 
 
 def as_error(error: Exception) -> Error:
-    """What a user is told about any exception. Of one that nobody foresaw, DUCKRAFT_DEBUG=1 adds the traceback."""
+    """Convert any exception to an `Error` for the user. DUCKRAFT_DEBUG=1 adds the traceback of an unexpected one."""
     if isinstance(error, Error):
         return error
     if isinstance(error, RecursionError):
@@ -278,9 +279,10 @@ def as_error(error: Exception) -> Error:
 
 
 def is_bug(error: BaseException) -> TypeGuard[Exception]:
-    """Whether an exception that leaves the engine is a defect of it.
+    """Return whether an exception that escapes the engine indicates a bug in the engine.
 
-    What the system, a warning filter or a class of the program itself raises, as from a signal handler, is none.
+    System errors, warnings raised by a filter, and the host program's own exceptions (from a signal handler, for
+    example) do not count.
     """
     if not isinstance(error, Exception) or isinstance(
         error, (OSError, MemoryError, ImportError, builtins.Warning)

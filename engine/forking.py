@@ -1,9 +1,9 @@
-"""Forked processes: what a child inherits of a database looks whole, but threads and locks stayed with the parent.
+"""This module keeps a forked child from using database objects whose threads and locks remain in the parent.
 
-What is used by one process alone is named here when it is made (`stays_here`).
-Promises: in a forked child, whatever such an object is asked for raises InterfaceError at once. Closing it, leaving its
-`with` and letting go of it do nothing, so that files, locks and sockets stay as the parent has them. The parent notices
-nothing, and what the child opens itself works. Until a process forks, this costs nothing but the naming.
+Objects that belong to one process register with `stays_here` when they are created. In a forked child, any use of such
+an object raises InterfaceError. Closing it, leaving its `with` block or dropping it does nothing, so the parent's
+files, locks and sockets are unaffected. Objects that the child opens itself work normally. Until a process forks,
+registration is the only cost.
 """
 
 from __future__ import annotations
@@ -19,21 +19,22 @@ _living: WeakKeyDictionary[Any, Callable[[Any], None] | None] = WeakKeyDictionar
 
 
 def stays_here(thing: Any, release: Callable[[Any], None] | None = None) -> None:
-    """A forked child must not use this.
+    """Register an object that a forked child must not use.
 
-    release: called there, to give up what the child has of it, such as descriptors, and leave what the parent has.
+    `release` is called in the child to drop its copies of resources, such as descriptors. It must not affect the
+    parent.
     """
     _living[thing] = release
 
 
 class _Inherited:
-    """What something of the parent is in a forked child: the first of its classes, so that no lock is in the way."""
+    """This mixin disables an inherited object in a forked child. It is the first base class, so no lock is reached."""
 
     def __getattribute__(self, name: str) -> Any:
         if name == "close":
             return _do_nothing
         if name.startswith("__") or isinstance(getattr(type(self), name, None), type):
-            return object.__getattribute__(self, name)  # Such as the classes of errors that a connection has.
+            return object.__getattribute__(self, name)  # For example, a connection's exception classes.
         raise _forked()
 
     def __enter__(self) -> NoReturn:
@@ -63,12 +64,12 @@ def _forked() -> InterfaceError:
 
 
 def leave(thing: Any) -> None:
-    """In a forked child: this is the parent's. Called by what `stays_here` was given, for what is not named there."""
+    """Disable an object of the parent in a forked child. Release callbacks use this for unregistered objects."""
     import ctypes
 
-    # Never to be freed, not even when the interpreter ends: DuckDB would wait for threads that are not there.
+    # The object must never be freed, even at exit: DuckDB would wait for threads that the child does not have.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(thing))
-    if hasattr(thing, "__dict__"):  # DuckDB's own objects have none, and are only asked by ours.
+    if hasattr(thing, "__dict__"):  # DuckDB's objects have no __dict__, and only our objects call them.
         kind = type(thing)
         thing.__class__ = type(kind.__name__, (_Inherited, kind), {})
 

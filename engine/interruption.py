@@ -1,11 +1,14 @@
-"""What stops a running statement: its user, or its deadline.
+"""This module cancels running statements, on request or at their deadline.
 
-A statement runs from its start until its last row was read, in calls of its session; `Running` is one such statement.
-Promises: a cancel is not lost, wherever the statement is (between two steps, planning, waiting for a lock, with a
-reader who takes his time): the longer ones ask (`check`), and DuckDB is interrupted again and again until the statement
-has noticed. Once it has, it is left to unwind, unless it keeps working. What is decided is not interrupted, such as
-shards that commit, nor what cleans up (`undisturbed`). The statement after it is never hit.
-Leaves to others: which connections to interrupt (`gateway/connections`), who cancels (`session.py`).
+A `Running` represents a statement from its start until its last row is read, which may span several calls of its
+session.
+
+A cancel is never lost, whether the statement is between steps, planning, waiting for a lock or waiting for a slow
+client. Long steps poll `check`, and DuckDB is interrupted repeatedly until the statement notices. The statement is then
+left to unwind, unless it keeps working. Irreversible steps such as commits are not interrupted, and neither is cleanup
+(`undisturbed`). A cancel never affects the next statement.
+
+`gateway/connections` decides which connections to interrupt, and `session.py` issues the cancels.
 """
 
 from __future__ import annotations
@@ -23,13 +26,13 @@ from .errors import OperationalError, QueryCanceledError
 from .threads import start_thread
 
 _REPEAT_S = 0.01
-"""DuckDB forgets an interrupt that comes before it has begun to run what it was given."""
+"""Interrupts repeat at this interval, because DuckDB forgets one that arrives before execution starts."""
 
 _UNWIND_CPU_S, _UNWIND_POLL_S = 0.5, 0.1
-"""A statement that uses so much CPU time after it has noticed a cancel has ignored it."""
+"""A statement that uses this much CPU time after noticing a cancel is considered to have ignored it."""
 
 _LINGER_S = 1.0
-"""How long the watchdog stays without work, since the next statement will have a deadline too."""
+"""The idle watchdog thread stays alive this long, since the next statement probably has a deadline too."""
 
 _current: ContextVar[Running | None] = ContextVar("duckraft_running", default=None)
 
@@ -61,10 +64,10 @@ class Slot(Protocol):
 
 
 class Running:
-    """One running statement. Used by the thread of its session, but for `cancel` and `expire`.
+    """A `Running` holds the cancellation state and timing of one statement.
 
-    interrupt: stops what DuckDB does for it; called from other threads, never after `end`. timeout_s: how long it may
-    run from now on; None for as long as it takes.
+    Only the session's thread uses it, except for `cancel` and `expire`. `interrupt` stops the statement's work in
+    DuckDB; other threads call it, but never after `end`. `timeout_s` counts from now, and None means no limit.
     """
 
     __slots__ = (
@@ -97,25 +100,25 @@ class Running:
         self._error: QueryCanceledError | None = None
         self._busy = False
         self._cpu: tuple[int, float] | None = None
-        """The CPU clock of the thread that works on it, and its reading when that began."""
+        """This is the executing thread's CPU clock, and its reading when the current call began."""
         self._state = _State.STOPPABLE
         self._holds = 0
         self._noticed_cpu_s: float | None = None
-        """Its CPU time when it noticed that it must stop, until it has ended."""
+        """This is the CPU time at which the statement noticed a cancel. It is cleared when the statement ends."""
         self._token: Token[Running | None] | None = None
         self._wake: Callable[[], None] | None = None
         self.was_decided = False
-        """Whether it has taken a step that is not undone, such as a commit."""
+        """This is true once the statement has taken an irreversible step, such as a commit."""
         self.began_s = time.monotonic()
         self.left_at = self._entered_at = self.began_s
-        """When the last call of its session has ended (`time.monotonic`)."""
+        """The session's last call ended at `left_at` (`time.monotonic`)."""
         self._worked_s = 0.0
         self._waited_s = 0.0
         self.is_queued = False
         self.slot: Slot | None = None
         self.on_end: Callable[[float, float], None] | None = None
-        """Told once that it is over: for how many seconds calls of its session have worked on it, and for how many of
-        these it has waited for what others have."""
+        """This is called once at the end, with the seconds spent in session calls and the part of them spent blocked.
+        """
         self._deadline = None if timeout_s is None else time.monotonic() + timeout_s
         self._watched = self._deadline is not None
         if self._deadline is not None:
@@ -123,19 +126,19 @@ class Running:
 
     @property
     def busy(self) -> bool:
-        """Whether a call of its session works on it now."""
+        """Return whether a call of the session is currently working on the statement."""
         return self._busy
 
     @property
     def is_executing(self) -> bool:
-        """Whether it is at work and could be stopped, or is being stopped, rather than waiting or committing."""
+        """Return whether the statement is working and cancelable or being canceled, not waiting or committing."""
         return (
             self._busy and self._wake is None and (self._state is _State.STOPPABLE or self._error is not None)
         )
 
     @property
     def cpu_s(self) -> float:
-        """The CPU time of its session's thread in the present call. Any thread may ask."""
+        """Return the CPU time of the session's thread in the current call. This is thread-safe."""
         if self._cpu is None:
             return 0.0
         clock, began_s = self._cpu
@@ -146,11 +149,11 @@ class Running:
 
     @property
     def error(self) -> QueryCanceledError | None:
-        """Why it must stop; None as long as it may go on."""
+        """Return the cancellation error, or None if the statement has not been canceled."""
         return self._error
 
     def enter(self, *, has_thread: bool = True) -> None:
-        """A call of its session begins to work on it. Raises QueryCanceledError if it must stop."""
+        """Mark the start of a session call for this statement. Raises QueryCanceledError if it was canceled."""
         self._token = _current.set(self)
         self._entered_at = time.monotonic()
         if has_thread:
@@ -165,11 +168,11 @@ class Running:
             raise
 
     def move_to_this_thread(self) -> None:
-        """Measure its CPU time in the calling thread from now on."""
+        """Measure the statement's CPU time in the calling thread from now on."""
         self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
 
     def leave(self) -> None:
-        """That call is over; rows may still be to come."""
+        """Mark the end of a session call. Rows may remain to be fetched."""
         self.left_at = time.monotonic()
         self._worked_s += self.left_at - self._entered_at
         self._busy = False
@@ -180,7 +183,7 @@ class Running:
             self._token = None
 
     def end(self) -> None:
-        """It is over: nothing of it can hit what comes after."""
+        """Finish the statement, so that a late cancel cannot affect the next one."""
         with self._lock:
             self._state, self._noticed_cpu_s = _State.OVER, None
             slot, self.slot = self.slot, None
@@ -194,11 +197,11 @@ class Running:
             on_end(worked_s, self._waited_s)
 
     def cancel(self) -> None:
-        """Make it raise QueryCanceledError as soon as it can. May be called from any thread, at any time."""
+        """Make the statement raise QueryCanceledError as soon as possible. Any thread may call this at any time."""
         self.stop(QueryCanceledError("canceling statement due to user request"))
 
     def expire(self) -> None:
-        """As `cancel`, because its time is up; or once more, since it has not noticed yet."""
+        """Cancel the statement if its deadline has passed, or repeat a cancel that it has not noticed."""
         if self._is_unwinding():
             return
         error = self._error
@@ -208,7 +211,7 @@ class Running:
             self.stop(error)
 
     def _is_unwinding(self) -> bool:
-        """Whether it has noticed that it must stop, and is left to clean up.
+        """Return whether the statement has noticed a cancel and should be left to clean up.
 
         If it keeps working instead, a caller has ignored the error, and it becomes stoppable again.
         """
@@ -223,7 +226,7 @@ class Running:
         return True
 
     def renew(self) -> None:
-        """It has stopped, all that it did was undone, and it begins anew: it can be stopped as before."""
+        """Clear the cancellation state of a statement that was rolled back and is about to be retried."""
         with self._lock:
             self._error, self._state, self._noticed_cpu_s = None, _State.STOPPABLE, None
         if self._deadline is None:
@@ -232,30 +235,30 @@ class Running:
             watchdog.watch(self, self._deadline)
 
     def check(self) -> None:
-        """Raise QueryCanceledError if it must stop and has not noticed yet."""
+        """Raise QueryCanceledError if the statement was canceled and has not noticed yet."""
         if self._error is not None and self._state is _State.STOPPABLE:
             self.notice()
             raise self._error
 
     def decide(self) -> None:
-        """From now on it can only succeed, or fail by itself. Raises QueryCanceledError if it must stop."""
+        """Make the statement uncancelable from now on. Raises QueryCanceledError if it was already canceled."""
         self.check()
         self.note_commit()
 
     def note_commit(self, *, is_stoppable: bool = False) -> None:
-        """As `decide`, for a step that was taken already: a cancel that it has not noticed comes too late."""
+        """Record an irreversible step that has already happened. Unlike `decide`, this ignores a pending cancel."""
         self.was_decided = True
         if self._state is _State.STOPPABLE and not is_stoppable:
             self._become(_State.DECIDED)
 
     def go_on(self) -> None:
-        """Another step begins that can still be taken back. Raises QueryCanceledError if it must stop."""
+        """Make the statement cancelable again for a reversible step. Raises QueryCanceledError if it was canceled."""
         if self._state is _State.DECIDED:
             self._become(_State.STOPPABLE)
         self.check()
 
     def hold(self) -> _State:
-        """Do not interrupt it for now. Returns what `release` wants to know."""
+        """Suspend interrupts, and return the previous state to pass to `release`."""
         with self._lock:
             self._holds += 1
             before = self._state
@@ -264,16 +267,16 @@ class Running:
             return before
 
     def release(self, before: _State) -> None:
-        """It may be interrupted as it could before `hold`."""
+        """Restore the state that the statement had before `hold`."""
         with self._lock:
             self._holds -= 1
             self._state = before
             if self._noticed_cpu_s is not None:
-                self._noticed_cpu_s = self.cpu_s  # That was cleaning up.
+                self._noticed_cpu_s = self.cpu_s  # Time spent on cleanup does not count.
 
     @contextmanager
     def woken_by_stop(self, wake: Callable[[], None]) -> Iterator[None]:
-        """It waits inside. `wake` is called, from another thread, as soon as it must stop, until it has noticed."""
+        """Mark a blocking wait. On a cancel, another thread calls `wake` repeatedly until the statement notices."""
         with self._lock:
             before, self._wake = self._wake, wake
         begun_at = time.monotonic()
@@ -291,9 +294,9 @@ class Running:
 
     @contextmanager
     def queued(self, wake: Callable[[], None]) -> Iterator[None]:
-        """The statement waits for a slot inside, as in `woken_by_stop`.
+        """Mark a wait for an admission slot, which is canceled as in `woken_by_stop`.
 
-        The wait is not a part of its duration, or an overloaded node would log and profile every query as slow.
+        The wait does not count as duration, or an overloaded node would log and profile every query as slow.
         """
         before_s, self.is_queued = self._waited_s, True
         try:
@@ -303,10 +306,10 @@ class Running:
             self.is_queued = False
             self._worked_s -= self._waited_s - before_s
             self._waited_s = before_s
-            self.began_s = time.monotonic()  # It cannot be blamed for the memory that was used meanwhile.
+            self.began_s = time.monotonic()  # The statement is not to blame for memory used meanwhile.
 
     def notice(self) -> None:
-        """It has learned that it must stop, by `check` or because DuckDB was interrupted."""
+        """Record that the statement has noticed its cancel, through `check` or an interrupt of DuckDB."""
         with self._lock:
             if self._state is _State.STOPPABLE:
                 self._noticed_cpu_s = self.cpu_s
@@ -317,20 +320,20 @@ class Running:
             self._state = state
 
     def stop(self, error: QueryCanceledError) -> None:
-        """As `cancel`, with an error that says why."""
+        """Cancel the statement with a specific error."""
         with self._lock:
             if self._state is _State.OVER:
                 return
             if self._error is None:
                 self._error = error
             if not self._busy:
-                return  # The next call that works on it asks.
+                return  # The session's next call checks for the error.
             if self._wake is not None:
                 self._wake()
             if self._state is _State.STOPPABLE:
                 self.interrupt()
             self._watched = True
-            with suppress(OperationalError):  # It was interrupted once, at least.
+            with suppress(OperationalError):  # The statement has been interrupted at least once.
                 watchdog.watch(self, time.monotonic() + _REPEAT_S)
 
 
@@ -347,15 +350,15 @@ def check() -> None:
 
 
 def is_asked_to_stop() -> bool:
-    """Whether somebody wants the statement that this thread runs to stop, be it too late to stop it or not."""
+    """Return whether this thread's statement has received a cancel, even if it came too late."""
     running = _current.get()
     return running is not None and running.error is not None
 
 
 def decide() -> None:
-    """The statement that this thread runs takes a step that is not taken back: it is not stopped any more.
+    """Make this thread's statement uncancelable, before it takes an irreversible step.
 
-    Raises QueryCanceledError if it must stop.
+    Raises QueryCanceledError if it was already canceled.
     """
     running = _current.get()
     if running is not None:
@@ -363,9 +366,9 @@ def decide() -> None:
 
 
 def note_commit(*, is_stoppable: bool = False) -> None:
-    """Record that another process has committed for this thread's statement: it is not stopped or run again.
+    """Record that another process has committed for this thread's statement, so it is not canceled or retried.
 
-    is_stoppable: a cancel still stops it, because it is still running there.
+    With `is_stoppable`, a cancel still stops the statement, because it is still running in that process.
     """
     running = _current.get()
     if running is not None:
@@ -373,14 +376,14 @@ def note_commit(*, is_stoppable: bool = False) -> None:
 
 
 def renew() -> None:
-    """The statement that this thread runs was undone, and begins anew."""
+    """Clear the cancellation state of this thread's statement, which was rolled back and will be retried."""
     running = _current.get()
     if running is not None:
         running.renew()
 
 
 def go_on() -> None:
-    """The statement that this thread runs begins a step that can be taken back. Raises QueryCanceledError."""
+    """Make this thread's statement cancelable again for a reversible step. Raises QueryCanceledError."""
     running = _current.get()
     if running is not None:
         running.go_on()
@@ -388,7 +391,7 @@ def go_on() -> None:
 
 @contextmanager
 def undisturbed() -> Iterator[None]:
-    """The statement that this thread runs is not interrupted inside, whoever wants it to stop."""
+    """Protect this thread's statement from interrupts for the duration of the block."""
     running = _current.get()
     if running is None:
         yield
@@ -401,16 +404,16 @@ def undisturbed() -> Iterator[None]:
 
 
 def woken_by_stop(wake: Callable[[], None]) -> AbstractContextManager[None]:
-    """Inside, `wake` is called, from another thread, when the statement that this thread runs must stop.
+    """Return a context in which another thread calls `wake` if this thread's statement is canceled.
 
-    It may be called several times. Raises QueryCanceledError if the statement must stop already.
+    `wake` may be called several times. Raises QueryCanceledError if the statement was already canceled.
     """
     running = _current.get()
     return nullcontext() if running is None else running.woken_by_stop(wake)
 
 
 def notice() -> QueryCanceledError | None:
-    """DuckDB was interrupted while this thread ran a statement: why; None if nobody said that it must stop."""
+    """Acknowledge an interrupt of DuckDB. Return the statement's cancellation error, or None if it has none."""
     running = _current.get()
     if running is None or running.error is None:
         return None
@@ -419,7 +422,7 @@ def notice() -> QueryCanceledError | None:
 
 
 class CancellableLock:
-    """A lock that one thread may take several times, and whose waiting ends when the waiting statement must stop."""
+    """This is a reentrant lock whose wait ends when the waiting statement is canceled."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
@@ -435,28 +438,28 @@ class CancellableLock:
 
 
 class Expiring(Protocol):
-    """What the watchdog watches. It is told apart by identity."""
+    """An `Expiring` object has a deadline. The watchdog tracks such objects by identity."""
 
     def expire(self) -> None:
-        """Its time is up. Called in the watchdog's thread: it must not wait, and not raise."""
+        """Handle the deadline. This runs in the watchdog's thread, so it must not block or raise."""
         ...
 
 
 class Watchdog:
-    """A thread that stops what must stop when it is time. It lives while there are any, and a little longer."""
+    """The watchdog expires objects at their deadlines. Its thread exits shortly after the last deadline."""
 
     def __init__(self) -> None:
         self.begin_anew()
 
     def begin_anew(self) -> None:
-        """Forget all that is watched. Its thread is not there in a forked process."""
+        """Forget all deadlines and the thread, which does not exist in a forked child."""
         self._due: dict[Expiring, float] = {}
         self._changed = threading.Condition()
         self._wakes_at = 0.0
         self._alive = False
 
     def watch(self, one: Expiring, at: float) -> None:
-        """Let its time be up at this moment (`time.monotonic`). Raises OperationalError if it cannot be watched."""
+        """Schedule an object to expire at `at` (`time.monotonic`). Raises OperationalError if no thread can start."""
         with self._changed:
             if not self._alive:
                 start_thread(self._run, name="duckraft-watchdog", daemon=True)
@@ -466,7 +469,7 @@ class Watchdog:
             self._due[one] = at
 
     def forget(self, one: Expiring) -> None:
-        """Leave it alone; it may be expiring at this moment."""
+        """Cancel an object's deadline. Its `expire` may be running concurrently."""
         with self._changed:
             self._due.pop(one, None)
 
@@ -476,7 +479,7 @@ class Watchdog:
                 one.expire()
 
     def _next(self) -> list[Expiring] | None:
-        """Wait for the next moment: those whose time is up; None if there was nothing to do for a while."""
+        """Wait for the next deadline and return the expired objects, or None after being idle for a while."""
         with self._changed:
             now = time.monotonic()
             self._wakes_at = min(self._due.values(), default=now + _LINGER_S)
@@ -493,4 +496,3 @@ class Watchdog:
 
 watchdog = Watchdog()
 os.register_at_fork(after_in_child=watchdog.begin_anew)
-"""The one of this process."""

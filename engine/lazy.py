@@ -1,10 +1,11 @@
-"""Dataclasses, regular expressions and loggers that are made when they are first used, not when their module loads.
+"""This module builds dataclasses, regular expressions and loggers on first use instead of at import time.
 
 `dataclasses` compiles six methods for each class, which takes as long as loading three modules; a pattern takes about
 as long as one. A program uses few of the hundreds that it loads.
-Promises: they behave as those of the standard library do. Any thread may be the first to use one. No lock is taken: two
-that come at once make the same twice.
-Leaves to others: finding the mistakes that compiling would have found (mypy, and `tests/engine/test_lazy.py`).
+
+The objects behave like those of the standard library. They are thread-safe without a lock: two threads that race build
+the same thing twice. Mistakes that eager compilation would have found are caught by mypy and
+`tests/engine/test_lazy.py`.
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ _T = TypeVar("_T")
 
 
 def regex(pattern: str, flags: int = 0) -> re.Pattern[str]:
-    """As `re.compile`, for a pattern that is rarely needed. It has the methods, but is nothing to give to `re`."""
+    """Return a pattern that compiles on first use. It has the usual methods, but cannot be passed to `re` functions."""
     return cast("re.Pattern[str]", _Deferred(lambda: re.compile(pattern, flags)))
 
 
 def logger(name: str) -> logging.Logger:
-    """As `logging.getLogger`, for its methods. `logging` is loaded when there is something to tell."""
+    """Return a proxy for a logger's methods, which imports `logging` on first use."""
 
     def make() -> logging.Logger:
         import logging
@@ -39,7 +40,7 @@ def logger(name: str) -> logging.Logger:
 
 
 class _Deferred:
-    """Has the methods of what `make` gives. Each is looked up there once."""
+    """This proxy forwards to the object that `make` returns, and caches each method on first lookup."""
 
     def __init__(self, make: Callable[[], object]) -> None:
         self._make = make
@@ -57,9 +58,9 @@ class _Deferred:
 def dataclass(
     *, frozen: bool = False, slots: bool = False, **options: bool
 ) -> Callable[[type[_T]], type[_T]]:
-    """As `dataclasses.dataclass`, but for `InitVar` and `KW_ONLY`.
+    """Decorate a class like `dataclasses.dataclass`, without support for `InitVar` and `KW_ONLY`.
 
-    Only the usual class waits: one with slots and without inherited fields.
+    Only the common case is deferred: a class with slots and without inherited fields.
     """
 
     def make(written: type[_T]) -> type[_T]:
@@ -77,13 +78,13 @@ _OF_THIS_PYTHON = ("__replace__",) if sys.version_info >= (3, 13) else ()
 
 
 class _Blueprint:
-    """A class as it was written, and `made` of it: one with slots, and stand-ins for what `dataclasses` would add."""
+    """A blueprint builds `made`, a slotted copy of a class with stand-ins for what `dataclasses` would add."""
 
     def __init__(self, written: type, *, frozen: bool, eq: bool) -> None:
         self._written, self._frozen, self._eq = written, frozen, eq
         self._body = {k: v for k, v in vars(written).items() if k not in ("__dict__", "__weakref__")}
         self._body["__qualname__"] = written.__qualname__
-        # Without one, `dataclasses` would read the signature of the class for it.
+        # Without a docstring, `dataclasses` would inspect the class's signature to generate one.
         self._body["__doc__"] = written.__doc__ or written.__name__
         fields = tuple(name for name, kind in written.__annotations__.items() if not _is_of_class(kind))
         self._added = [*_OF_ALL, *_OF_THIS_PYTHON, *(_OF_FROZEN if frozen else ())]
@@ -94,7 +95,7 @@ class _Blueprint:
         self.made = self._class({**stand_ins, **own, "__slots__": fields})
 
     def complete(self, wanted: str) -> None:
-        """Put the real thing in the place of a stand-in. Of most classes that are used, only `__init__` is."""
+        """Replace a stand-in with the real attribute. Most classes only ever need `__init__`."""
         found: dict[str, object]
         if wanted == "__init__":
             found = {wanted: _initializer(self.made, self._fields(), frozen=self._frozen)}
@@ -118,7 +119,7 @@ class _Blueprint:
 
 
 class _StandIn:
-    """An attribute of a class that has the real one put in its place when it is looked up."""
+    """This descriptor replaces itself with the real class attribute on first lookup."""
 
     def __init__(self, blueprint: _Blueprint, name: str) -> None:
         self._blueprint, self._name = blueprint, name
@@ -134,17 +135,17 @@ def _is_of_class(annotation: object) -> bool:
 
 
 class _FromFactory:
-    """The default of a parameter whose field has a factory."""
+    """This sentinel is the default of a parameter whose field has a factory."""
 
     def __repr__(self) -> str:
         return "<factory>"
 
 
 def _initializer(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, frozen: bool) -> object:
-    """The `__init__` of a class with slots.
+    """Compile the `__init__` of a class with slots.
 
-    That of `dataclasses` comes only together with the other methods of a frozen class. This one also sets the slots
-    without looking for them each time, so instances take a third less time to make.
+    `dataclasses` generates it only together with the other methods of a frozen class. This version also avoids looking
+    up the slots on each call, so instances take a third less time to create.
     """
     known: dict[str, Any] = {"_from_factory": _FromFactory(), "__name__": made.__module__}
     by_place, lines = ["_self"], []

@@ -22,7 +22,7 @@ class Hint(IntFlag):
     FOR_DDL = 2
     """This LOCK TABLE takes the locks of DDL."""
     PLANNED = 4
-    """This query is a fragment, which runs as it is over all shards. Of a snapshot: only fragments will read it."""
+    """This query is a fragment, which runs unchanged over all shards. On a snapshot, only fragments will read it."""
     BOUND = 8
     """The text was generated from a bound plan, so it names no macro, view, file or system table."""
     OVER_VIEWS = 16
@@ -115,7 +115,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class Validate(_Plain):
-    """Let commits go on, and return whether none has begun since `Snapshot`."""
+    """Resume commits, and return whether none has begun since `Snapshot`."""
 
     sql: ClassVar[str] = "HOLD COMMITS FOR 0 MILLISECONDS"
 

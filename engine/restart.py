@@ -1,9 +1,10 @@
-"""The restart of a database's DuckDB instance in place: crash recovery without the crash.
+"""This module restarts a database's DuckDB instance in place, by running crash recovery.
 
 The old instance is closed without writing anything. The new one attaches the shard files, replays the WAL and gets the
-global settings again. Sessions, the catalog, prepared transactions and a node's place in its cluster remain. Open
-transactions are aborted, and what only DuckDB had is lost: temporary objects, attached databases, loaded extensions.
-`transactions/supervisor.py` decides when this runs, and keeps all other threads away meanwhile.
+global settings again. Sessions, the catalog, prepared transactions and cluster membership survive. Open transactions
+are aborted, and state that only DuckDB had is lost: temporary objects, attached databases and loaded extensions.
+
+`transactions/supervisor.py` decides when this runs, and blocks all other threads meanwhile.
 """
 
 from __future__ import annotations
@@ -21,12 +22,15 @@ _POLL_S = 0.01
 
 
 def restart(gateway: Gateway, recover: Callable[[], None]) -> None:
-    """Make one attempt. recover: attaches the shards, replays the WAL and creates the views. Raises errors.Error."""
+    """Attempt one restart.
+
+    `recover` attaches the shards, replays the WAL and creates the views. Raises errors.Error.
+    """
     transactions = gateway.transactions
     for session in gateway.sessions.members():
         session.abort_for_restart()
     for store in list(transactions.stores.values()):
-        with store.mutex:  # The commits that are logged have ended, so the replay knows all of them.
+        with store.mutex:  # Wait for the logged commits to finish, so that the replay sees all of them.
             store.check()
     with gateway.write_lock:
         transactions.watches.end()  # The replay may number rows differently.

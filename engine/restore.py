@@ -1,7 +1,7 @@
-"""`duckraft.restore()`: a whole database or cluster as of some moment, out of its archive and into a new directory.
+"""`duckraft.restore()` performs point-in-time recovery of a database or cluster into a new directory.
 
-Promises: the archive is only read. Each transaction over groups is in all of them or in none.
-Leaves to others: the files (`backup/clusters.py`), making a cluster of them (`replication/founding.py`).
+The archive is only read. A distributed transaction is restored in all of its groups or in none. `backup/clusters.py`
+restores the files, and `replication/founding.py` bootstraps a cluster from them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ _Place = str | os.PathLike[str]
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """A base backup, which can be brought to any time from its `end_us` up to `until_us`. group: empty for none."""
+    """This describes a base backup that can be recovered to any time from its `end_us` to `until_us`.
+
+    `group` is empty unless the backup belongs to a replication group.
+    """
 
     timeline: str
     group: str
@@ -47,11 +50,12 @@ def restore(
     threads: int | None = None,
     memory_limit: str | None = None,
 ) -> Restoration:
-    """Restore into a directory that is missing or empty; the copy has no archive. Raises duckraft.Error.
+    """Restore an archive into a missing or empty directory. The copy has no archive. Raises duckraft.Error.
 
-    to: a time, such as '2026-03-01 12:00' or '10 minutes ago', or the id of the last transaction that is wanted.
-    before: that of the first that is not. With neither, all that the archive has. timeline: needed where several have
-    the moment. follow: the copy is a standby, which goes on with all that comes into the archive.
+    `to` is a time, such as '2026-03-01 12:00' or '10 minutes ago', or the id of the last transaction to include.
+    `before` is the id of the first transaction to exclude. With neither, the whole archive is replayed. `timeline` is
+    required if several timelines contain the target. With `follow`, the copy is a standby that keeps replaying the
+    archive.
     """
     if to is not None and before is not None:
         raise DataError(
@@ -89,7 +93,7 @@ def restore(
 def list_backups(
     archive: _Place, *, timeline: str | None = None, key_file: _Place | None = None
 ) -> list[Listed]:
-    """The base backups of an archive, oldest first, those of groups behind their cluster's. Raises duckraft.Error."""
+    """List an archive's base backups, oldest first, the groups' after their cluster's. Raises duckraft.Error."""
     key = None if key_file is None else os.fspath(key_file)
     listed = []
     for one in timelines(Objects.open(os.fspath(archive), key)):

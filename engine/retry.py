@@ -1,6 +1,6 @@
-"""This is the loop with which a thread polls or retries. Canceling the thread's statement ends it.
+"""This module provides the loop with which a thread polls or retries. Canceling the thread's statement ends it.
 
-There is always one attempt, even without any time. Protocol logic has no clock, and does not use this module.
+There is always one attempt, even with a timeout of zero. Protocol logic has no clock, and does not use this module.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Retry:
 
     @property
     def is_over(self) -> bool:
-        """Whether the time is up."""
+        """Return whether the deadline has passed."""
         return time.monotonic() >= self._ends_s
 
     def pause(self) -> None:
@@ -55,7 +55,7 @@ def retried(
     timeout_s: float | None,
     pause_s: float = _PAUSE_S,
 ) -> _T:
-    """Return the first result of a call. This raises an error that is not transient, or the last when time is up."""
+    """Retry a call until it returns. A non-transient error is raised at once, and a transient one on timeout."""
     retry = Retry(timeout_s, pause_s)
     while True:
         try:

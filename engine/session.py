@@ -1,9 +1,10 @@
-"""A session: one user's statements, one after another.
+"""A session runs one user's statements in sequence.
 
-Promises: a statement either does all it says or raises an `errors.Error` and changes nothing. The result of a statement
-stays readable while the next ones run, in bounded memory. A statement runs from its start until its last row was read;
-so long it can be cancelled, from any thread, and so long its time counts (`SET statement_timeout`).
-Leaves to others: what a statement does (`executor`), how statements arrive (`shell`, `proxy`, `dbapi`).
+A statement either succeeds completely, or raises an `errors.Error` and changes nothing. Its result stays readable, in
+bounded memory, while later statements run. Until its last row has been read, a statement can be canceled from any
+thread, and its time counts toward `statement_timeout`.
+
+`executor` implements the statements, and `shell`, `proxy` and `dbapi` receive them from clients.
 """
 
 from __future__ import annotations
@@ -64,19 +65,19 @@ if TYPE_CHECKING:
     from .transactions.transaction import Transaction
 
 _ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
-"""What may ask for something that DuckDB's connections have otherwise than the session."""
+"""This matches calls whose answer may differ between the session and its DuckDB connections."""
 _NAMES_BY_STRING = re.compile(
     r"(?i)\s*(?:create|drop|alter|insert|update|delete|copy|truncate)\s[a-z\s]{0,40}+'"
     rf"|\s*show\s+(?:{'|'.join(UNRESERVED_LISTS)})\b"
 )
-"""What may write the name of its table as a string, which DuckDB takes, or as the word of a list."""
+"""This matches statements that may name a table by a string literal, or by the keyword of a SHOW list."""
 _REMEMBERED_RERUNS = 32
 _ASKS_WITHIN = 20_000
-"""Behind so many characters there are only values."""
+"""Text beyond this many characters is assumed to contain only values."""
 
 
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .cdc.stream.statement import subscribe  # Late: few databases have an archive.
+    from .cdc.stream.statement import subscribe  # Imported lazily: few databases have an archive.
 
     return subscribe(context, statement, parameters)
 
@@ -95,10 +96,10 @@ class SharedState(Protocol):
 
 
 class Session(StatementLifecycle, DeprecatedLookups):
-    """Made by `Database.session()`; used by one thread at a time, but for `cancel`.
+    """A session is created by `Database.session()`. One thread at a time may use it, except for `cancel`.
 
-    name: unique among the sessions of the database. client: who it works for. context: what its statements share;
-    tests set there which ways a query may be run.
+    `name` is unique among the database's sessions, and `client` identifies the user. `context` is the state that the
+    statements share, where tests can restrict how queries are run.
     """
 
     def __init__(self, database: SharedState, name: str = "", client: Client | None = None) -> None:
@@ -109,11 +110,11 @@ class Session(StatementLifecycle, DeprecatedLookups):
             client = replace(client, identity=database.gateway.access.identity_of(client.user))
         self.client = client
         self.opened_at = time.time()
-        """When it was opened, in seconds since 1970."""
+        """The session was opened at this Unix time."""
         self.statement = ""
-        """The text of the statement that runs, or ran last, without its secrets."""
+        """This is the text of the current or last statement, with secrets masked."""
         self.since = 0.0
-        """When it began, in seconds since 1970."""
+        """The current or last statement began at this Unix time."""
         generation = database.gateway.transactions.supervisor.generation
         self.context = Context(database.gateway, lambda: database.plans, pipeline.run, name)
         self.context.client = self.client
@@ -123,7 +124,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self.context.to_bind = self._to_bind
         self.context.subscribe = _subscribe
         self.is_counted = True
-        """Whether the monitor hears of its statements."""
+        """The session's statements are reported to the monitor if this is true."""
         self.cached_plans = CachedPlans(self.context)
         self._resolver: Resolver | None = None
         self._running: Running | None = None
@@ -142,13 +143,12 @@ class Session(StatementLifecycle, DeprecatedLookups):
         arrow: WantsArrow | None = None,
         written: str | None = None,
     ) -> Result:
-        """Run exactly one statement.
+        """Run exactly one statement. Raises errors.Error.
 
-        parameters: for `?` and `$1` a sequence, for `$name` a mapping. rows: what it reads, once, as the table
-        `storage.rows.HANDED_IN`. arrow: tells by the columns of a query whether its rows shall come as Arrow, see
-        `Result.comes_as_arrow`; one whose kind is known to go to one shard is not asked, but by `opening.Always`.
-        written: what the client wrote, if `sql` was made of that: it is DuckDB's then, whatever the session's dialect.
-        Raises errors.Error.
+        `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. The statement can read `rows` once, as
+        the table `storage.rows.HANDED_IN`. `arrow` decides from a query's columns whether to return Arrow (see
+        `Result.comes_as_arrow`); for a known single-shard query, only `opening.Always` is honoured. `written` is the
+        client's original text if `sql` was derived from it; `sql` is then in DuckDB's dialect, whatever the session's.
         """
         if self._closed:
             raise InterfaceError("the session is closed")
@@ -162,7 +162,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             was_aborted = self._reconnection.is_due() and error.sqlstate == "40001"
             if not (was_aborted and is_alone and is_repeatable(self.context, Statement(sql))):
                 raise
-        self.resume()  # A restart of DuckDB has ended it, and it gets one more attempt.
+        self.resume()  # A restart of DuckDB aborted the statement, which is retried once.
         return self._execute(sql, parameters, rows, arrow, written)
 
     def _execute(
@@ -214,7 +214,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             if self._results.may_occupy:
                 self._results.set_aside()
                 if running.error is not None:
-                    raise running.error  # What was cancelled is the statement that needs the connection.
+                    raise running.error  # The cancel was meant for the new statement.
             translation = None if is_translated else self.translation(sql, parameters)
             if translation is None:
                 sql, result = self._run(sql, parameters, rows)
@@ -222,13 +222,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
                 with translation.positions():
                     sql, result = self._run(translation.text, parameters, rows)
             if self._reconnection.is_due() and result.columns and not running.was_decided:
-                result.close()  # It may have seen a part of the commit that failed.
+                result.close()  # The query may have seen part of the failed commit.
                 raise self.context.gateway.transactions.supervisor.error()
         except BaseException as error:
             self.context.notices.clear()
             execution.fail(error)
             running.end()
-            if was_alone and self.in_transaction:  # Its client would not know that it has to roll back.
+            if was_alone and self.in_transaction:  # The client would not know that it must roll back.
                 with suppress(Error):
                     self.context.connections.transactions.roll_back()
             if (reported := self._reported(running, error)) is error:
@@ -258,13 +258,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
             self._results.add(result)
 
     def resume(self) -> None:
-        """Between statements: wait for a restart of DuckDB, if one is due, and reconnect. Raises errors.Error."""
+        """Wait for any pending restart of DuckDB and reconnect, between statements. Raises errors.Error."""
         self.context.security.expire_local()
         if self._reconnection.is_due() and self.running is None:
             self._reconnection.reconnect()
 
     def abort_for_restart(self) -> None:
-        """As `Member.abort_for_restart`. Any thread may call it, any number of times."""
+        """Abort the session's work for a restart of DuckDB. Any thread may call this, repeatedly."""
         self._reconnection.abort(self.running)
 
     def submit(
@@ -275,7 +275,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     ) -> Task[Result]:
         """Run requests of another node in order, and return the last one's result. Raises errors.Error.
 
-        arrow, rows: as in `execute`, for the last. If its result is streaming, the task has moved to a thread.
+        `arrow` and `rows` (see `execute`) apply to the last one. If its result streams, the task has moved to a thread.
         """
         for request in batch[:-1]:
             (yield from self.submit([request])).close()
@@ -296,7 +296,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             context.request = outer
 
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
-        """Run a query once more, for Arrow of these types. What it has to tell was told the first time."""
+        """Rerun a query to get Arrow of the given types, without repeating its notices."""
         notices = self.take_notices()
         self.context.rerun_for_arrow = (hash(sql), *self.context.rerun_for_arrow)[:_REMEMBERED_RERUNS]
         result = self.execute(sql, parameters, arrow=Always(types), written=written)
@@ -305,7 +305,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return result
 
     def take_notices(self) -> list[Notice]:
-        """What there is to tell about the statements that succeeded since the last call."""
+        """Return and clear the notices of the statements that succeeded since the last call."""
         notices = self.context.notices
         if not notices:
             return []
@@ -314,13 +314,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return taken
 
     def begin_with(self, settings: Mapping[str, str]) -> None:
-        """Give settings the values to which RESET goes back. Raises errors.Error."""
+        """Apply the session's initial settings, which RESET restores. Raises errors.Error."""
         for name, value in settings.items():
             if not keep_initial(self.context, name, value):
                 self.execute(f"SET {name} = {quote_string(value)}").close()
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
-        """Run a statement in DuckDB's SQL: the text that it came to, and its result."""
+        """Run a statement in DuckDB's SQL, and return its resolved text and its result."""
         if self._reconnection.has_lost_temporaries:
             self._reconnection.report_lost_temporaries(sql)
         if self.context.on_commit:
@@ -353,9 +353,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
         )
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
-        """A text as it means in every session what it means in this one; None if it does. Raises errors.Error.
+        """Rewrite SQL to be independent of this session, or return None if it already is. Raises errors.Error.
 
-        only_names: as in `Resolver.resolved`.
+        `only_names` is passed to `Resolver.resolved`.
         """
         context = self.context
         is_usual = context.search_path is None and not context.kept
@@ -370,15 +370,15 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
     def _resolving(self) -> Resolver:
         if self._resolver is None:
-            from .dispatch.name_resolution.resolver import Resolver  # Late: most sessions set no path.
+            from .dispatch.name_resolution.resolver import Resolver  # Imported lazily: rarely needed.
 
             self._resolver = Resolver(self.context, self._before_asking)
         return self._resolver
 
     def undefined(self, names: Sequence[str]) -> list[str]:
-        """Those of some names that the client may give to its frames: no table or view has them. Raises errors.Error.
+        """Return the names that match no table or view, and so may refer to data frames. Raises errors.Error.
 
-        None after `SET python_enable_replacements = false`, and in a transaction that has failed.
+        The list is empty after `SET python_enable_replacements = false`, and in a failed transaction.
         """
         is_off = self.context.kept.get(emulated_settings.REPLACEMENTS) == emulated_settings.Value(
             "false", "BOOLEAN"
@@ -390,49 +390,49 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._resolving().undefined(names)
 
     def borrow(self, name: str, frame: object) -> None:
-        """Have a name mean a frame of this process, as a temporary view, until `give_back`. Raises errors.Error."""
+        """Register a local data frame as a temporary view until `give_back`. Raises errors.Error."""
         self.set_aside()
         frame_views.borrow(self.context, name, frame)
 
     def give_back(self, name: str) -> None:
-        """Let go of a frame. Rows that are still to come of it are put aside first. Raises errors.Error."""
+        """Unregister a data frame, after buffering any unread result rows. Raises errors.Error."""
         self.set_aside()
         frame_views.give_back(self.context, name)
 
     def use(self, path: SearchPath | None) -> None:
-        """Have names mean what a path says, whether its schemas are there or not. Raises errors.Error."""
+        """Set the search path, whether or not its schemas exist. Raises errors.Error."""
         if path is not self.context.search_path:
             self.set_aside()
             paths.take_path(self.context, path)
 
     def _before_asking(self) -> None:
-        """The catalog and the connection to the gateway are about to be asked what is there."""
+        """Prepare the catalog and the gateway connection for a name lookup."""
         self.catch_up()
         self.set_aside()
 
     def translation(self, sql: str, parameters: Parameters = None) -> Translation | None:
-        """What a text in the session's dialect is in DuckDB's; None if it runs as it stands. Raises errors.Error."""
-        # What another node sends on was translated there.
+        """Translate SQL from the session's dialect to DuckDB's. None means unchanged. Raises errors.Error."""
+        # A forwarded statement was already translated by the sending node.
         if self.context.dialect is Dialect.DUCKDB or self.client.node:
             return None
-        from .postgres.dialect.translator import translation  # Late: most sessions speak DuckDB's.
+        from .postgres.dialect.translator import translation  # Imported lazily: rarely needed.
 
         self.resume()
         return translation(self.context, sql, parameters)
 
     def _to_bind(self, sql: str) -> str:
-        """A text that has the dialect's additions, as DuckDB can bind it now. Raises errors.Error."""
+        """Rewrite SQL that uses the dialect's additions so that DuckDB can bind it now. Raises errors.Error."""
         from .postgres.dialect.translation import in_duckdb
 
         if self.context.has_own_state:
-            self.set_aside()  # It is bound on the connection from which rows come.
+            self.set_aside()  # Binding needs the connection that the open result reads from.
         return self._resolved(sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text)
 
     def _in_duckdb(self, sql: str) -> str:
         return sql if (translation := self.translation(sql)) is None else translation.text
 
     def _as_meant(self, sql: str) -> str:
-        """A text of the client's in DuckDB's SQL, and the same in every session. Raises errors.Error."""
+        """Translate a client's SQL to DuckDB's dialect and resolve its names. Raises errors.Error."""
         return self._resolved(self._in_duckdb(sql))
 
     def _resolved(self, sql: str) -> str:
@@ -446,9 +446,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return queries.route_or_plan(self.context, sql, parameters)
 
     def describe(self, sql: str, declared: Sequence[str | None] = ()) -> Described:
-        """What one statement in DuckDB's SQL takes and gives, without running it. Raises errors.Error.
+        """Describe the parameters and columns of a statement in DuckDB's SQL, without running it. Raises errors.Error.
 
-        declared: the DuckDB types that are known of its parameters; None for one that is not.
+        `declared` lists the DuckDB types of the parameters, with None for an unknown type.
         """
         from .commands.describe import describe
 
@@ -457,7 +457,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         permission.check(self.context, Statement(sql))
         key = (sql, tuple(declared), self.context.gateway.catalog.version)
         if self.context.has_own_state or self.context.has_own_macros:
-            self.set_aside()  # DuckDB is asked on the connection from which its rows come.
+            self.set_aside()  # Describing needs the connection that the open result reads from.
             return describe(self.context, sql, declared)
         known = self.database.descriptions.get(key)
         if known is None:
@@ -466,13 +466,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return known
 
     def catch_up(self) -> None:
-        """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""
+        """Wait until the local replica has applied everything that the session must see. Raises errors.Error."""
         self.resume()
         if self.context.gateway.cluster is not None:
             catch_up(self.context)
 
     def cancel(self, why: QueryCanceledError | None = None) -> None:
-        """Stop the statement that is running, if one is; it raises QueryCanceledError. why: another one than usual."""
+        """Cancel the running statement, if any. It raises `why`, or by default the usual QueryCanceledError."""
         for running in (
             *(result.running for result in self._results.aside()),
             self._reconnection.waiting,
@@ -482,28 +482,28 @@ class Session(StatementLifecycle, DeprecatedLookups):
                 running.cancel() if why is None else running.stop(why)
 
     def give_up(self, error: QueryCanceledError) -> None:
-        """Stop the statement that runs, and undo the open transaction, both with this error. Any thread may call it."""
+        """Cancel the running statement and abort the open transaction with `error`. This is thread-safe."""
         self.cancel(error)
         self.end_transaction(error)
 
     @property
     def dialect(self) -> Dialect:
-        """Whose SQL its statements are written in."""
+        """Return the SQL dialect of the session's statements."""
         return self.context.dialect
 
     @property
     def transaction(self) -> Transaction | None:
-        """The transaction that is open, of BEGIN or of the running statement alone."""
+        """Return the open transaction, explicit or implicit, or None."""
         return self.context.connections.transactions.current
 
     @property
     def in_transaction(self) -> bool:
-        """Whether BEGIN was executed and no end of the transaction since."""
+        """Return whether an explicit transaction is open."""
         return self.context.connections.transactions.explicit is not None
 
     @property
     def transaction_state(self) -> str:
-        """Of the transaction that BEGIN has begun: `none`, `open` or `failed`."""
+        """Return the state of the explicit transaction: `none`, `open` or `failed`."""
         found = self.context.connections.transactions.explicit
         if found is None:
             return "none"
@@ -511,18 +511,18 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
     @property
     def running(self) -> Running | None:
-        """The statement that a call of the session works on now."""
+        """Return the statement that a call of the session is currently working on, or None."""
         running = self._running
         return running if running is not None and running.busy else None
 
     @property
     def is_running(self) -> bool:
-        """Whether a statement runs, or its rows are still being read."""
+        """Return whether a statement is running or its rows are still being read."""
         running, result = self._running, self._results.latest
         return (running is not None and running.busy) or (result is not None and result.streaming)
 
     def steps(self) -> Sequence[Step]:
-        """How far the statement is, that runs or ran last, on the shards that it needs. Any thread may ask."""
+        """Return the progress of the current or last statement on its shards. This is thread-safe."""
         execution = self.context.execution
         steps = execution.steps()
         if steps:
@@ -532,19 +532,19 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return [Step("", shards, StepState.ACTIVE if is_running else StepState.DONE, percent=percent)]
 
     def end_transaction(self, error: QueryCanceledError) -> None:
-        """Undo the open transaction as soon as may be; the session then gets this error until it rolls back."""
+        """Abort the open transaction as soon as possible. The session gets `error` until it rolls back."""
         transaction = self.transaction
         if transaction is not None:
             self.context.limits.end(transaction, error)
 
     def lose_locks(self) -> None:
-        """The node is the primary no more, which alone keeps the locks of sessions: this one is told so."""
-        from .commands import locks  # Late: only a node of a cluster is ever deposed.
+        """Notify the session that its locks are lost, because this node is no longer the primary."""
+        from .commands import locks  # Imported lazily: only cluster nodes are deposed.
 
         locks.lose(self.context)
 
     def close(self) -> None:
-        """End the session: what it runs in another thread is cancelled. Closing twice is fine."""
+        """Close the session, canceling any statement that it runs in another thread. This is idempotent."""
         if not self._closed:
             self._closed = True
             self.context.limits.close(self.cancel)
@@ -566,20 +566,20 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
     @property
     def closed(self) -> bool:
-        """Whether `close` was called."""
+        """Return whether `close` was called."""
         return self._closed
 
     def notice_loss(self) -> bool:
-        """Whether it is closed. Sessions of a server find out here whether that has hung up."""
+        """Return whether the session is closed. Remote sessions use this method to detect a lost connection."""
         return self._closed
 
     def set_aside(self) -> None:
-        """See to it that the open result of the statement before needs no connection of the session any more."""
+        """Detach the previous statement's open result from the session's connections."""
         self.resume()
         self._results.set_aside()
 
     def _leave_results(self) -> None:
-        """In a forked process: their rows wait where only the parent can fetch them."""
+        """Disable the open results in a forked child, since only the parent can fetch their rows."""
         for result in self._results.all():
             forking.leave(result)
 

@@ -35,18 +35,18 @@ VIEW_REWRITE = "view_rewrite"
 ALL_NODES = "all"
 UNNAMED = "none"
 HEARTBEATS_MISSED = 3
-"""A failure timeout is at least so many heartbeats long: one may be late without a failover."""
+"""The failure timeout spans at least this many heartbeats, so that one late heartbeat causes no failover."""
 FAILURE_TIMEOUT_LEAST_MS = 100
-"""Whatever is set, and whoever has heard of it: no node takes part in an election earlier."""
+"""No node joins an election sooner than this, whichever value of the setting it knows."""
 _NAME_CHARACTERS_MAX = 63
 _MODE = regex(r"\s*(?:(sync|async)|semi[ _-]?sync\s*(?:\(\s*([1-9]\d?)\s*\))?)\s*", re.IGNORECASE)
 
 
 class ReplicationMode(StrEnum):
-    """When a commit is acknowledged. Never before a quorum has it, but for ASYNC.
+    """The replication mode determines when a commit is acknowledged. Except with ASYNC, a quorum must have it.
 
-    SYNC: when all replicas that are in sync have it. SEMI_SYNC: when so many replicas have it. ASYNC: when it is
-    durable on the primary, so that a failover may lose it.
+    SYNC waits for all in-sync replicas, and SEMI_SYNC for a given number of replicas. ASYNC waits only until the commit
+    is durable on the primary, so a failover may lose it.
     """
 
     SYNC = "sync"
@@ -55,11 +55,11 @@ class ReplicationMode(StrEnum):
 
 
 class Balancer(StrEnum):
-    """How the shards that a query reads are dealt to the nodes that can read them.
+    """The balancer determines how a query's shards are assigned to the nodes that can read them.
 
-    ROUND_ROBIN: to one after the other. WEIGHTED: by the threads of each. LEAST_CONNECTIONS: to those with the fewest
-    running statements. HEALTH_SCORE: by the health of each. NEAREST_ZONE: to those in the zone of the asked node, by
-    their threads.
+    ROUND_ROBIN takes the nodes in turn. WEIGHTED weighs them by thread count, and HEALTH_SCORE by health.
+    LEAST_CONNECTIONS prefers those with the fewest running statements. NEAREST_ZONE uses the nodes in the coordinator's
+    zone, weighted by thread count.
     """
 
     ROUND_ROBIN = "round robin"
@@ -71,7 +71,7 @@ class Balancer(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """is_global: whether all sessions of a node share its value. shown: hides the secrets of a value."""
+    """This describes a setting. With `is_global`, a node's sessions share its value. `shown` masks secrets."""
 
     name: str
     default: str
@@ -80,7 +80,7 @@ class Setting:
     is_global: bool = False
     shown: Callable[[str], str] = str
     is_reported: bool = False
-    """PostgreSQL clients are told when it changes."""
+    """PostgreSQL clients are notified when the setting changes."""
     is_fixed: bool = False
 
     def checked(self, value: str) -> str:
@@ -99,7 +99,7 @@ def invalid(name: str, value: str, hint: str | None = None) -> ProgrammingError:
 
 @lru_cache
 def replication(value: str) -> tuple[ReplicationMode, int]:
-    """The mode, and how many replicas must have a commit in SEMI_SYNC. Raises ProgrammingError (22023)."""
+    """Parse `replication_mode` into the mode and SEMI_SYNC's replica count. Raises ProgrammingError (22023)."""
     found = _MODE.fullmatch(value)
     if found is None:
         raise invalid(

@@ -1,4 +1,4 @@
-"""Opening the database of one process: a new one is made, an existing one brought up to date and recovered."""
+"""This module opens a single-process database: it creates a new one, or upgrades and recovers an existing one."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from .storage.duck_errors import mentions_memory
 def open_gateway(
     path: Path | None, shards: int | None, instance_of: Callable[[], duck.Connection]
 ) -> Gateway:
-    """Open or make the database at `path` (None: in memory). Raises errors.Error.
+    """Open or create the database at `path`, or in memory if it is None. Raises errors.Error.
 
-    instance_of: gives what `gateway/instance.py` has opened.
+    `instance_of` returns the DuckDB instance that `gateway/instance.py` has opened.
     """
     if shards is not None:
         from .sharding.hash import MAX_SHARDS, check_shard_count
@@ -55,7 +55,7 @@ def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int
 
 
 def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
-    from .gateway.upgrade import upgrade  # Late: a new database needs none.
+    from .gateway.upgrade import upgrade  # Imported lazily: a new database needs no upgrade.
 
     store = CatalogStore(directory.path)
     catalog = store.load()
@@ -63,8 +63,8 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
     gateway = Gateway(directory, store, catalog, instance)
     try:
         gateway.shard_files.open_wal(create=False)
-        if catalog.archive.location:  # First: recovery changes something, too.
-            from .gateway.services.merged_logs import MergedLogs  # Late: few databases have an archive.
+        if catalog.archive.location:  # This comes first, because recovery makes changes too.
+            from .gateway.services.merged_logs import MergedLogs  # Imported lazily: rarely needed.
 
             MergedLogs.resume(gateway, directory.path)
         _recover_at_start(gateway, directory)
@@ -103,6 +103,6 @@ def _supervise(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> 
 
 
 def _recover(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
-    from .commands.ddl.recovery import recover  # Late: a new database seldom needs it.
+    from .commands.ddl.recovery import recover  # Imported lazily: a new database seldom needs it.
 
     recover(gateway, directory, loads_prepared=not is_open)

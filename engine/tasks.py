@@ -22,10 +22,10 @@ _POLL_MS = 1000
 """The wait is bounded because another thread may close a socket, whose number is then reused."""
 
 Wake = Callable[[], object]
-"""Any thread may call it, also while it holds locks. It neither waits nor raises."""
+"""Any thread may call this callback, even while holding locks. It neither blocks nor raises."""
 
 Wait = Callable[[Wake], None] | int | None
-"""This is a function that has a callback called when the wait is over, a descriptor to read from, or BLOCKING."""
+"""A wait is a function that registers a wake-up callback, a descriptor to read from, or BLOCKING."""
 
 BLOCKING = None
 
@@ -103,7 +103,7 @@ class Signal:
             wake()
 
     def subscribe(self, wake: Wake) -> None:
-        """Have a callback called once, when the signal is set."""
+        """Register a callback to be called once, when the signal is set."""
         self._wakes.append(wake)
         if self.is_set:
             self.set()
@@ -116,7 +116,7 @@ class Signal:
             yield BLOCKING
 
     def wait(self, timeout_s: float = -1) -> bool:
-        """Block until it is set, and return whether it is. A negative timeout means none."""
+        """Block until the signal is set, and return False on timeout. A negative timeout waits forever."""
         if not self.is_set:
             woken = threading.Lock()
             woken.acquire()

@@ -1,7 +1,7 @@
-"""Threads that run from the start, or are none.
+"""This module creates and starts threads in one step.
 
-The system can refuse a thread: there are too many, or there is no memory for its stack. Promises: who keeps a thread to
-wait for it later keeps one that has begun, since there is no other; who needs it is told by an error of ours.
+The system can refuse a thread if there are too many, or if there is no memory for its stack. The caller then gets a
+duckraft error, and never holds an unstarted thread that it might later try to join.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _T = TypeVar("_T")
 def start_thread(
     target: Callable[..., object], *args: Any, name: str, daemon: bool = False
 ) -> threading.Thread:
-    """A thread that has begun to run `target`. Raises OperationalError (53000) if the system gives none."""
+    """Start and return a thread that runs `target`. Raises OperationalError (53000) if the system refuses."""
     thread = threading.Thread(target=target, args=args, name=name, daemon=daemon)
     try:
         thread.start()
@@ -36,16 +36,16 @@ def start_thread(
 
 
 def join_canceling(thread: threading.Thread, cancel: Callable[[], None]) -> None:
-    """Wait for a thread that was told to end. cancel: called repeatedly, since it may begin another statement."""
+    """Join a thread that was asked to stop, calling `cancel` repeatedly in case it begins another statement."""
     while thread.is_alive():
         cancel()
         thread.join(0.05)
 
 
 def meanwhile(work: Callable[[], _T], name: str) -> Callable[[], _T]:
-    """Begin `work` in a thread. What is returned waits for it, and returns or raises what it did.
+    """Start `work` in a thread, and return a function that waits for its result or raises its exception.
 
-    Without room for a thread, `work` itself is returned: it is done when it is asked for.
+    If no thread can be started, `work` itself is returned, and so runs when the result is needed.
     """
     made: list[_T] = []
     failed: list[BaseException] = []
@@ -73,7 +73,7 @@ _closed_at_exit: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary
 
 
 def close_at_exit(service: Any) -> None:
-    """Have its `close` called then: a daemon thread that returns from DuckDB any later aborts the process."""
+    """Close a service at interpreter exit, since a daemon thread that returns from DuckDB later aborts the process."""
     _closed_at_exit[service] = os.getpid()
 
 

@@ -1,4 +1,4 @@
-"""The small values that every part of the engine passes around."""
+"""This module defines the small value types that all parts of the engine exchange."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 from .lazy import dataclass
 
 Parameters = Sequence[Any] | Mapping[str, Any] | None
-"""Values for `?`, `$1` (a sequence) or `$name` (a mapping) in a statement."""
+"""Parameters are a sequence for `?` and `$1`, or a mapping for `$name`."""
 
 Row = tuple[Any, ...]
 
@@ -18,15 +18,15 @@ INTEGER_TYPES = frozenset(
         *("UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT", "UHUGEINT"),
     }
 )
-"""DuckDB's integers of a fixed size."""
+"""These are DuckDB's fixed-size integer types."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column of a table or of a result: its name and its DuckDB type as DESCRIBE prints it.
+    """A column of a table or result has a name, and a DuckDB type as DESCRIBE prints it.
 
-    declared: what PostgreSQL's clients are told of a table's column, where DuckDB's type says less: `varchar(50)`.
-    enum: the folded schema and name of the enum that a table's column was declared with. DuckDB keeps only the labels.
+    `declared` is the type reported to PostgreSQL clients if it is more specific than DuckDB's, such as `varchar(50)`.
+    `enum` is the case-folded schema and name of the column's enum type, of which DuckDB keeps only the labels.
     """
 
     name: str
@@ -36,10 +36,10 @@ class Column:
 
 
 def quote_identifier(name: str) -> str:
-    """`name` as a quoted SQL identifier."""
+    """Return `name` as a quoted SQL identifier."""
     return '"' + name.replace('"', '""') + '"'
 
 
 def quote_string(text: str) -> str:
-    """`text` as an SQL string literal."""
+    """Return `text` as an SQL string literal."""
     return "'" + text.replace("'", "''") + "'"

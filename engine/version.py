@@ -1,3 +1,3 @@
-"""The version of duckraft, in one place: read by the packaging, the shell and the node greeting."""
+"""This module defines duckraft's version for packaging, the shell and the node handshake."""
 
 __version__ = "0.1.0"

@@ -1,11 +1,10 @@
-"""The audit log: who did what, from where, when, and how it went, as JSON Lines beside the database.
+"""The audit log records who did what, from where, when and with what outcome, as JSON Lines in the data directory.
 
     {"at": "2026-01-31T12:00:00.123+00:00", "event": "statement", "user": "ada", …, "outcome": "00000"}
 
-Promises: a line is whole or not there. Lines about statements are on the disk when `write` returns; those of log-ins
-and refusals are handed to the system, so that whoever knocks often does not keep the disk busy. Passwords are masked.
-At `MAX_BYTES` the file is put aside as `audit.1.jsonl`, and so on up to `FILES`; the oldest goes.
-Leaves to others: what is worth a line.
+Lines are written atomically, with passwords masked. Statement entries are on disk when `write` returns. Logins and
+denials are not fsynced, so that repeated attempts cannot keep the disk busy. At `MAX_BYTES` the file is rotated to
+`audit.1.jsonl`, and so on up to `FILES`. Callers decide what to log.
 """
 
 from __future__ import annotations
@@ -24,17 +23,17 @@ from .masking import masked
 
 FILE = "audit.jsonl"
 FILES = 5
-"""How many files are put aside."""
+"""This many rotated files are retained."""
 MAX_BYTES = 16 * 1024 * 1024
 REMEMBERED = 1000
-"""How many of the last entries `duckraft.audit` shows."""
+"""`duckraft.audit` shows this many recent entries."""
 
 _LONGEST_STATEMENT = 10_000
 _LONGEST_NAME = 200
 
 
 class AuditLog:
-    """directory: where the file is; None keeps the last entries in memory only. Safe for threads."""
+    """This is the thread-safe audit log. If `directory` is None, it keeps only the recent entries, in memory."""
 
     def __init__(self, directory: Path | None, now: Callable[[], float], max_bytes: int = MAX_BYTES) -> None:
         self._file = None if directory is None else JsonLines(directory / FILE, max_bytes, FILES)
@@ -44,12 +43,12 @@ class AuditLog:
         self._last: deque[dict[str, Any]] = deque(known, REMEMBERED)
 
     def entries(self) -> list[dict[str, Any]]:
-        """The last entries, the oldest first."""
+        """Return the recent entries, oldest first."""
         with self._lock:
             return list(self._last)
 
     def write(self, event: str, about: Mapping[str, str], statement: str, outcome: str) -> None:
-        """Add an entry. Raises OperationalError if the disk does not take it; 53100 if it is full."""
+        """Append an entry. Raises OperationalError if the write fails (53100 if the disk is full)."""
         entry = {
             "at": datetime.fromtimestamp(self._now(), UTC).isoformat(timespec="milliseconds"),
             "event": event,

@@ -1,7 +1,7 @@
-"""Which of DuckDB's functions, relations and settings a remote user may use, and with which right.
+"""This module lists the DuckDB functions, relations and settings that remote users may use, by required privilege.
 
-Promises: what is not named here as harmless needs a right, or is for superusers alone, with the exception of scalar
-functions: of those, DuckDB's own are harmless but for a few, and there are too many to name.
+Anything not listed as harmless needs a privilege or a superuser. Scalar functions are the exception: DuckDB has too
+many to list, and all but a few are harmless.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ READING_FILES = _names(
     parquet_full_metadata read_single_csv_file read_single_json_file read_single_parquet_file
     """
 )
-"""Table functions that read files."""
+"""These table functions read files."""
 
 HARMLESS_TABLES = _names(
     """
@@ -37,7 +37,7 @@ HARMLESS_TABLES = _names(
     show_tables_expanded database_list functions test_all_types test_vector_types
     """
 )
-"""Table functions and pragmas that tell of names and types, or compute."""
+"""These table functions and pragmas only compute values or describe names and types."""
 
 MONITORING = _names(
     """
@@ -49,15 +49,15 @@ MONITORING = _names(
     extension_versions pg_settings
     """
 )
-"""Table functions, and the views of the same names, that tell of the instance and of what others do."""
+"""These table functions, and the views of the same names, describe the instance and other sessions' activity."""
 
 LOGS = _names("duckdb_logs duckdb_logs_parsed")
-"""Those that tell texts of statements as they were sent, with passwords and keys; for superusers alone."""
+"""These functions are for superusers only, because they show raw statement texts, including passwords and keys."""
 
 REFUSED_SCALARS = _names(
     "getenv write_log which_secret parse_duckdb_log_message json_serialize_plan index_key"
 )
-"""Scalar functions that reach out of the database, or bind texts; for superusers alone."""
+"""These scalar functions are for superusers only, because they reach outside the database or bind SQL text."""
 
 SEQUENCE_FUNCTIONS = frozenset({"nextval", "currval", "setval"})
 
@@ -73,7 +73,7 @@ LOCAL_SETTINGS = _names(
     asof_loop_join_threshold prefer_range_joins regex_cache
     """
 )
-"""Settings that change nothing but a session's own answers."""
+"""These settings affect only the session's own results."""
 
 OPERATORS_SETTINGS = _names(
     """
@@ -81,7 +81,7 @@ OPERATORS_SETTINGS = _names(
     preserve_insertion_order disabled_optimizers
     """
 )
-"""Settings of the whole instance that OPERATE gives."""
+"""The OPERATE privilege allows changing these instance-wide settings."""
 
 _HIDDEN_SETTING = regex(
     r"secret|password|token|key|proxy|credential|directory|path|access|endpoint|session|^archive$", re.I
@@ -89,12 +89,12 @@ _HIDDEN_SETTING = regex(
 
 
 def is_hidden_setting(name: str) -> bool:
-    """Whether the value of a setting may be a secret, or tell of the machine."""
+    """Return whether a setting's value may be a secret or reveal details of the host."""
     return _HIDDEN_SETTING.search(name) is not None
 
 
 def right_to_call(name: str) -> Right | bool | None:
-    """The right that a table function needs; True: nobody but a superuser; None: no right."""
+    """Return the privilege that a table function needs, True if it needs a superuser, or None if it needs nothing."""
     if name in HARMLESS_TABLES:
         return None
     if name in READING_FILES:

@@ -1,7 +1,4 @@
-"""The certificates that a process shows or trusts, as they were when it read their files.
-
-Leaves to others: reading them (`proxy/tls.py`).
-"""
+"""This module describes the certificates that a process presents or trusts, as loaded by `proxy/tls.py`."""
 
 from __future__ import annotations
 
@@ -12,7 +9,10 @@ from ..lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """A row of `duckraft.certificates`. purpose: `server`, `client authority`, `node` or `node authority`."""
+    """This is a row of `duckraft.certificates`.
+
+    `purpose` is `server`, `client authority`, `node` or `node authority`.
+    """
 
     purpose: str
     subject: str

@@ -1,12 +1,11 @@
-"""Connections on which DuckDB reads no files: a wall behind the check of what a remote user's statements use.
+"""This module blocks file reads on a DuckDB connection, as a second defense after the privilege check.
 
-DuckDB makes of a name that is no relation, such as `notes.csv`, a call of the function that reads such a file, and
-looks that up along the search path of the connection. A closed connection has a schema in its path, before DuckDB's own
-functions, in which all functions that read files refuse to. A full name goes by the path: `check` refuses those.
-Promises: whatever a query names, and wherever, no file is opened for it. Relations and other connections are as they
-were.
-Leaves to others: who may read files (`executor/privileges/permission.py`), statements that are about files, such as
-COPY.
+DuckDB turns a name that is not a relation, such as `notes.csv`, into a call of the matching reader function, which it
+looks up on the connection's search path. A restricted connection has a schema on its path that shadows all reader
+functions with macros that raise an error. A qualified name would bypass the path, so `check` rejects it.
+
+A query on such a connection never opens a file. Relations and other connections are unaffected.
+`executor/privileges/permission.py` decides who may read files. File statements such as COPY are checked elsewhere.
 """
 
 from __future__ import annotations
@@ -19,23 +18,23 @@ from ..storage import duck
 from .builtin import READING_FILES
 
 SCHEMA = "memory.duckraft_closed"
-"""Where the functions are that refuse."""
+"""This schema holds the blocking macros."""
 
 _CLOSED = READING_FILES | {"json_execute_serialized_sql"}
-"""The last one runs what it is given on a connection of its own."""
+"""`json_execute_serialized_sql` is included because it runs its argument on a separate connection."""
 _STEMS = ("read_", "parquet_", "glob", "sniff_", "json_execute_")
-"""One of them is in each of these names."""
+"""Every name in `_CLOSED` contains one of these."""
 _NAMES = tuple(regex(rf"{name}\b") for name in sorted(_CLOSED))
-"""One by one: a search that begins with a plain text takes no time, and a large INSERT may have `global` in it."""
+"""Each name has its own pattern, since a literal prefix is fast to search for and a large INSERT may say `global`."""
 _PLACES = frozenset({"MAIN", "SYSTEM"})
 _REFUSAL = "is not a table in this database, and reading files requires the READ FILES privilege"
 
 
 def make(instance: duck.Connection) -> None:
-    """Make the functions that refuse. Raises errors.Error."""
+    """Create the blocking macros. Raises errors.Error."""
     duck.execute(instance, f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     for name in sorted(_CLOSED):
-        # The argument of a table function is worked out when a statement is bound, before anything of it runs.
+        # A table function's argument is evaluated at bind time, before any part of the statement runs.
         duck.execute(
             instance,
             f"""CREATE OR REPLACE MACRO {SCHEMA}.{name}(files) AS TABLE FROM system.main.range(
@@ -44,7 +43,7 @@ def make(instance: duck.Connection) -> None:
 
 
 def closed(search_path: str) -> str:
-    """The search path of a connection that reads no files. search_path: that of one that does."""
+    """Return `search_path` extended with the schema that blocks file reads."""
     return f"{search_path},{SCHEMA}"
 
 

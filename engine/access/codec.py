@@ -1,7 +1,7 @@
-"""Roles, grants and owners as JSON values, for the catalog file.
+"""This module converts roles, grants and owners to and from JSON for the catalog file.
 
-Promises: `access_from_json(access_to_json(a)) == a`; what is not the JSON of an `Access` raises ValueError, KeyError or
-TypeError, which the catalog's codec tells as damage.
+`access_from_json(access_to_json(a)) == a` always holds. Malformed input raises ValueError, KeyError or TypeError, which
+the catalog's codec reports as corruption.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def access_to_json(access: Access) -> dict[str, Any]:
-    """A JSON object from which `access_from_json` makes an equal value."""
+    """Encode an `Access` as a JSON object."""
     made = {"made": access.made} if access.made else {}
     secured = [{"object": list(key), **asdict(one)} for key, one in sorted(access.row_security.items())]
     return {
@@ -38,7 +38,7 @@ def access_to_json(access: Access) -> dict[str, Any]:
 
 
 def access_from_json(value: Any) -> Access:
-    """The value that `access_to_json` wrote. Raises ValueError, KeyError or TypeError."""
+    """Decode the output of `access_to_json`. Raises ValueError, KeyError or TypeError."""
     grants: dict[Object, dict[str, frozenset[TableRight]]] = {}
     for each in _list(value["grants"]):
         granted = grants.setdefault(_object(each["object"]), {})
@@ -70,7 +70,7 @@ def _row_security(value: Any) -> RowSecurity:
 
 
 def _role_to_json(role: Role) -> dict[str, Any]:
-    # Versions that know no settings of roles open a file in which no role has any.
+    # Omit empty settings, so that versions without role settings can still open the file.
     settings = {"settings": dict(sorted(role.settings.items()))} if role.settings else {}
     identity = {"identity": role.identity} if role.identity != role.name else {}
     limit = {"statement_limit_ms": role.statement_limit_ms} if role.statement_limit_ms else {}
@@ -127,7 +127,7 @@ def _limit(value: Any) -> int | None:
 
 
 def _verifier(text: Any) -> Verifier:
-    from .verifiers import Verifier  # Late: few databases have passwords.
+    from .verifiers import Verifier  # Imported lazily: few databases have passwords.
 
     found = Verifier.parse(_text(text))
     if found is None:

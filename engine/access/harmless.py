@@ -1,6 +1,6 @@
-"""Words of statements that may carry secrets, and what may be shown behind them.
+"""This module lists the keywords and settings whose values may be shown in statements that can contain secrets.
 
-Promises: what is not named here is hidden from others, so that nobody has to know every secret, nor how it is misspelt.
+Anything not listed is masked, so there is no need to know every secret option or its misspellings.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from .builtin import HARMLESS_TABLES, LOCAL_SETTINGS, MONITORING, OPERATORS_SETT
 
 
 def words(text: str) -> frozenset[str]:
-    """The words that a text lists."""
+    """Return the set of whitespace-separated words in a text."""
     return frozenset(text.split())
 
 
@@ -34,10 +34,10 @@ SETTINGS = (
         """
     )
 )
-"""Settings, and what else stands behind SET, whose values tell nothing."""
+"""These settings, and other words that follow SET, have values that are safe to show."""
 
 CALLS = HARMLESS_TABLES | MONITORING | words("enable_logging disable_logging truncate_duckdb_logs checkpoint")
-"""What CALL and PRAGMA may name with arguments that tell nothing."""
+"""The arguments of these CALL and PRAGMA targets are safe to show."""
 
 FLAGS = words(
     """
@@ -46,7 +46,7 @@ FLAGS = words(
     SUPERUSER TRUE VALID WITH BINARY BY HEADER OVERWRITE OVERWRITE_OR_IGNORE APPEND CSV RETURN_FILES
     """
 )
-"""Words of options that need no value, or whose value is the next of these."""
+"""These option words take no value, or are followed by another option word."""
 
 SHOWN = words(
     """
@@ -59,18 +59,21 @@ SHOWN = words(
     ROW_GROUP_SIZE ROW_GROUP_SIZE_BYTES SAMPLE_SIZE SEP SKIP STRICT_MODE SUFFIX THOUSANDS TIMESTAMPFORMAT UNION_BY_NAME
     """
 )
-"""Options whose value tells nothing."""
+"""The values of these options are safe to show."""
 
 SECRET = words(
     """
     BEARER_TOKEN CONNECTION_STRING ENCRYPTION_CONFIG ENCRYPTION_KEY KEY KEY_ID PASSWORD SECRET SESSION_TOKEN TOKEN
     """
 )
-"""Options whose value is one. All others have one, too, for all that can be told: these are known to be no values."""
+"""The values of these options are secret.
+
+So are those of unknown options, but an unknown word may itself be a value.
+"""
 
 CLAUSES = (
     "and|anti|as|asc|asof|between|by|case|cross|desc|else|end|except|from|full|group|having|ilike|in|inner|intersect|into"
     "|is|join|left|like|limit|natural|not|offset|on|or|order|outer|over|qualify|returning|right|select|semi|then|union"
     "|using|values|when|where|window|with"
 )
-"""Words with which a line goes on that began before."""
+"""A line that starts with one of these keywords continues the previous line."""

@@ -1,4 +1,4 @@
-"""Statements that travel with verifiers in the place of passwords."""
+"""This module replaces passwords with verifiers in statements that are sent over the network."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from .verifiers import Verifier
 
 
 def with_verifiers(sql: str) -> str:
-    """The same statement about roles, which no longer tells a password to whoever reads it on its way."""
+    """Return a role statement with each plaintext password replaced by its verifier."""
     pieces: list[str] = []
     position, before = 0, ""
     for lexeme in significant(sql):

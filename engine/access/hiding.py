@@ -1,9 +1,8 @@
-"""Which parts of a text of statements may be secrets.
+"""This module finds the parts of an SQL text that may be secrets.
 
-Promises: words are judged by what stands before them, and a value is one even without its quotes. Where quotes or
-semicolons are missing, rather too much is hidden: the text behind a value that ends in the middle of a word has lost
-its quotes, and a statement that begins inside of another one is judged as its own.
-Leaves to others: which words and settings tell nothing (`harmless.py`).
+Each word is classified by what precedes it, so a value is recognized even without quotes. If quotes or semicolons are
+missing, it errs toward hiding too much: a value that ends in the middle of a word hides the text after it, and a
+statement that begins inside another is analyzed separately. `harmless.py` lists what is safe to show.
 """
 
 from __future__ import annotations
@@ -18,14 +17,14 @@ from . import harmless, verbs
 
 _Lexemes = list[Lexeme]
 _Hidden = Iterator[int]
-"""The indexes of lexemes."""
+"""This yields the indexes of the lexemes to hide."""
 
 _TEXTS = frozenset({Kind.STRING, Kind.QUOTED, Kind.UNFINISHED})
 _JOINING = frozenset({"=", ":", ":=", "=>", "-"})
 _JOINING_WORDS = frozenset({"TO", "IS"})
 _OPENING = frozenset({"(", "[", "{"})
 _ENDING = frozenset({"", ",", ")", "]", "}", ";", "::"})
-"""Symbols that may stand right behind a value."""
+"""These symbols may directly follow a value."""
 _CONSTANTS = frozenset({"TRUE", "FALSE", "ON", "OFF", "DEFAULT", "NULL", "NONE"})
 
 _CLAUSES = frozenset(harmless.CLAUSES.upper().split("|"))
@@ -45,13 +44,13 @@ _LOGS_IN = regex(
     """,
     re.IGNORECASE | re.VERBOSE | re.DOTALL,
 )
-"""What a text looks like that is a verifier, opens something elsewhere, or has a statement that may carry a secret."""
+"""This matches a verifier, a connection string or URL with credentials, or a statement that may contain a secret."""
 _VALUE_IN_COMMENT = re.compile(r"""['"$=\d]|://""")
 _PLAIN = re.compile(r"[^=@?#&(]*")
 
 
 class _Next(Enum):
-    """What is expected: the name of an option, a value that tells nothing, names of roles, a secret."""
+    """This is the next expected token: an option name, a safe value, role names or a secret."""
 
     OPTION = auto()
     SHOWN = auto()
@@ -60,7 +59,7 @@ class _Next(Enum):
 
 
 def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
-    """The indexes of the lexemes of a text that others may not see."""
+    """Return the indexes of the lexemes that must be masked."""
     significant = [index for index, lexeme in enumerate(lexemes) if lexeme.kind is not Kind.COMMENT]
     hidden: set[int] = set()
     guarded: set[int] = set()
@@ -81,7 +80,7 @@ def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
 
 
 def _statements(text: str, lexemes: _Lexemes) -> Iterator[tuple[int, int]]:
-    """Where each statement begins and ends."""
+    """Yield the start and end index of each statement."""
     start = 0
     for index, lexeme in enumerate(lexemes):
         if lexeme.text == ";":
@@ -94,7 +93,7 @@ def _statements(text: str, lexemes: _Lexemes) -> Iterator[tuple[int, int]]:
 
 
 def _begins_another(text: str, lexemes: _Lexemes, start: int, index: int) -> bool:
-    """Whether a statement that may carry a secret stands behind one of data, without a semicolon between them."""
+    """Return whether a statement that may contain a secret follows a data statement here, without a semicolon."""
     word = lexemes[index].upper
     before = lexemes[index - 1]
     goes_on = before.text in (",", "(") or before.upper == "SELECT"
@@ -118,16 +117,16 @@ def _begins_another(text: str, lexemes: _Lexemes, start: int, index: int) -> boo
 
 
 def _has_words_behind(lexemes: _Lexemes, index: int) -> bool:
-    """Whether a word is followed by another one or a text, as a verb is."""
+    """Return whether a word is followed by another word or a string, as a verb would be."""
     behind = lexemes[index + 1] if index + 1 < len(lexemes) else None
     return behind is not None and behind.kind in (Kind.WORD, *_TEXTS) and behind.upper not in _CLAUSES
 
 
 def _judge_of(lexemes: _Lexemes) -> tuple[Callable[[_Lexemes, int], _Hidden], int]:
-    """What tells the secrets of a statement, and from which lexeme on."""
+    """Return the function that finds a statement's secrets, and the index at which it should start."""
     index = _behind_prefix(lexemes)
     if index >= len(lexemes) or lexemes[0].text in ("\\", "."):
-        return _of_data, 0  # The latter are commands of the shell.
+        return _of_data, 0  # A leading backslash or dot marks a shell command.
     words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
     if words[:2] == ["PREPARE", "TRANSACTION"] or words[1:] == ["REPLICATION", "GROUP"]:
         return _of_data, index
@@ -145,7 +144,7 @@ def _judge_of(lexemes: _Lexemes) -> tuple[Callable[[_Lexemes, int], _Hidden], in
 
 
 def _behind_prefix(lexemes: _Lexemes) -> int:
-    """The index of the verb: behind parentheses, EXPLAIN ANALYZE and PREPARE name AS."""
+    """Return the index of the verb, skipping parentheses, EXPLAIN ANALYZE and PREPARE name AS."""
     index = 0
     words = [lexeme.upper for lexeme in lexemes[:8]]
     while index < len(lexemes) and lexemes[index].text == "(":
@@ -162,7 +161,7 @@ def _behind_prefix(lexemes: _Lexemes) -> int:
 
 
 def _of_definition(lexemes: _Lexemes, index: int) -> tuple[Callable[[_Lexemes, int], _Hidden], int]:
-    """CREATE and ALTER: the name of what they are about is shown."""
+    """Return the secret finder and its start index for CREATE or ALTER. The object's name stays visible."""
     while index < len(lexemes) and lexemes[index].upper in verbs.MODIFIERS:
         index += 1
     if index >= len(lexemes):
@@ -182,7 +181,7 @@ def _of_definition(lexemes: _Lexemes, index: int) -> tuple[Callable[[_Lexemes, i
 
 
 def _of_data(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Values are shown, but for those that log in somewhere."""
+    """Yield the secrets of a data statement, whose values are shown unless they look like credentials."""
     end = first
     for index, lexeme in enumerate(lexemes):
         if index < end:
@@ -192,7 +191,7 @@ def _of_data(lexemes: _Lexemes, first: int) -> _Hidden:
             end = _end_of_group(lexemes, opening)
             name = (lexemes[opening + 1].string or "").lower() if opening + 1 < end else ""
             if name not in harmless.SETTINGS:
-                # The first one is a name.
+                # The first argument is a name.
                 yield from (at for at in range(opening + 2, end - 1) if lexemes[at].text != ",")
         elif lexeme.kind in _TEXTS:
             words = [before.upper for before in lexemes[max(0, index - 2) : index]]
@@ -205,7 +204,7 @@ def _of_data(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _opening_of_config(lexemes: _Lexemes, index: int) -> int | None:
-    """The index of the bracket behind set_config and encryption_config, if one of them stands here."""
+    """Return the index of the bracket after set_config or encryption_config, or None if neither is at `index`."""
     behind = [lexeme.text for lexeme in lexemes[index + 1 : index + 3]]
     if behind[:1] == ["("] and "SET" in lexemes[index].upper:
         return index + 1
@@ -213,7 +212,10 @@ def _opening_of_config(lexemes: _Lexemes, index: int) -> int | None:
 
 
 def _of_alert(lexemes: _Lexemes, first: int) -> _Hidden:
-    """A condition is shown; a text behind a word only where that is known to tell nothing."""
+    """Yield the secrets of an alert definition.
+
+    A string after a word is shown only if that word is known to be safe.
+    """
     yield from _of_data(lexemes, first)
     for index in range(first, len(lexemes)):
         before = lexemes[index - 1]
@@ -222,7 +224,7 @@ def _of_alert(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _of_setting(lexemes: _Lexemes, first: int) -> _Hidden:
-    """SET, PRAGMA and CALL: the value is shown if the name is known to be harmless, or if it is a constant."""
+    """Yield the value of SET, PRAGMA or CALL, unless the name is known to be safe or the value is a constant."""
     while first < len(lexemes) and lexemes[first].upper in verbs.SCOPES:
         first += 1
     value = first
@@ -234,7 +236,7 @@ def _of_setting(lexemes: _Lexemes, first: int) -> _Hidden:
         value += 1
     is_joined = value < len(lexemes) and (lexemes[value].text in ("=", "(") or lexemes[value].upper == "TO")
     if not is_joined:
-        value = first + 1  # What stands behind the name may be a value that has lost its `=`.
+        value = first + 1  # The word after the name may be a value whose `=` is missing.
     name = lexemes[first].identifier.lower() if first < len(lexemes) else ""
     if first < len(lexemes) and lexemes[first].kind not in (Kind.WORD, Kind.QUOTED):
         value = first
@@ -252,7 +254,7 @@ def _of_setting(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _of_path(lexemes: _Lexemes, first: int) -> _Hidden:
-    """ATTACH and the like: a path is shown that has no sign of a log-in, then there are options."""
+    """Yield the secrets of statements like ATTACH, which have a path, shown unless it has credentials, and options."""
     while first < len(lexemes) and (
         lexemes[first].upper in verbs.MODIFIERS or lexemes[first].upper == "DATABASE"
     ):
@@ -261,9 +263,9 @@ def _of_path(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _of_copy(lexemes: _Lexemes, first: int) -> _Hidden:
-    """COPY: the rows are data, the file is a path, then there are options."""
+    """Yield the secrets of COPY, which consists of a table or query, a path and options."""
     if [lexeme.upper for lexeme in lexemes[first : first + 2]] == ["FROM", "DATABASE"]:
-        return  # There are names only.
+        return  # This form contains only names.
     index = first
     while index < len(lexemes) and lexemes[index].upper not in ("FROM", "TO"):
         index = _end_of_group(lexemes, index) if lexemes[index].text == "(" else index + 1
@@ -272,7 +274,7 @@ def _of_copy(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _of_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.OPTION) -> _Hidden:
-    """Options with values: shown are the names, and values that are known to tell nothing."""
+    """Yield the secrets of an option list. Only option names and values known to be safe are shown."""
     index = first
     while index < len(lexemes):
         lexeme, word = lexemes[index], lexemes[index].upper
@@ -292,7 +294,7 @@ def _of_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.OPTION) -
                 index += 1
                 continue
             if not is_text and not _is_parameter(lexeme):
-                yield from range(index, len(lexemes))  # A value without its quotes: who knows where it ends.
+                yield from range(index, len(lexemes))  # An unquoted value could end anywhere.
                 return
             is_hidden = is_text
         elif lexeme.text in _JOINING or word in _JOINING_WORDS:
@@ -325,7 +327,7 @@ def _of_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.OPTION) -
 
 
 def _behind_option(lexemes: _Lexemes, index: int) -> _Next | None:
-    """What follows a word in the place of an option's name; None if it seems to be none."""
+    """Return what is expected after an option name, or None if the word does not seem to be one."""
     word = lexemes[index].upper
     if word in harmless.FLAGS:
         return _Next.OPTION
@@ -341,25 +343,28 @@ def _behind_option(lexemes: _Lexemes, index: int) -> _Next | None:
 
 
 def _is_parameter(lexeme: Lexeme) -> bool:
-    """Whether it stands for a value. A name behind a dollar may be a text that has lost the other one."""
+    """Return whether a lexeme is a placeholder.
+
+    `$name` does not count, since it may be a broken dollar-quoted string.
+    """
     return lexeme.kind is Kind.PARAMETER and not lexeme.text[1:2].isalpha()
 
 
 def _tells_nothing(lexeme: Lexeme) -> bool:
-    """Whether a value that should tell nothing does not look like a secret in the wrong place."""
+    """Return whether a supposedly safe value does not look like a misplaced secret."""
     is_plain = lexeme.kind not in _TEXTS or _PLAIN.fullmatch(lexeme.text) is not None
     return is_plain and _LOGS_IN.search(lexeme.text) is None
 
 
 def _goes_on(lexemes: _Lexemes, index: int) -> bool:
-    """Whether a value is followed by more without a blank, as one that has lost a quote."""
+    """Return whether more text follows a value without whitespace, which suggests a missing quote."""
     if index + 1 >= len(lexemes) or lexemes[index + 1].start > lexemes[index].end:
         return False
     return lexemes[index + 1].text not in _ENDING
 
 
 def _end_of_group(lexemes: _Lexemes, opening: int) -> int:
-    """The index behind the bracket that closes the one at `opening`; that of the end if none does."""
+    """Return the index after the bracket that closes the one at `opening`, or the end if it is unclosed."""
     depth = 0
     for index in range(opening, len(lexemes)):
         text = lexemes[index].text

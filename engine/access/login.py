@@ -1,4 +1,4 @@
-"""What a server must hold about log-ins before it listens."""
+"""This module checks a server's authentication setup before it starts listening."""
 
 from __future__ import annotations
 
@@ -9,10 +9,9 @@ from ..errors import ProgrammingError
 
 
 def check_exposure(hosts: Iterable[str], has_users: bool, told: bool) -> None:
-    """Raise ProgrammingError if others than this machine could come in without a password.
+    """Raise ProgrammingError if other machines could connect without a password.
 
-    hosts: where the server is to listen; a path is a unix socket, which belongs to this machine. told: that this is
-    wanted.
+    `hosts` are the listen addresses, where a path is a local Unix socket. `told` means that open access is intended.
     """
     exposed = [host for host in hosts if not is_loopback(host)]
     if exposed and not has_users and not told:
@@ -25,7 +24,7 @@ def check_exposure(hosts: Iterable[str], has_users: bool, told: bool) -> None:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only this machine can reach what listens there. A name other than localhost may be anything."""
+    """Return whether only this machine can reach an address. Host names other than localhost count as remote."""
     if host.startswith("/") or host.lower() == "localhost":
         return True
     try:

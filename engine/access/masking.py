@@ -1,10 +1,11 @@
-"""Texts of statements as others may see them: without passwords and keys.
+"""This module masks passwords and keys in statement texts before they are shown or logged.
 
-Promises: in a statement that may carry a secret (SET, ATTACH, CREATE USER or SECRET, options of COPY and the like) only
-the words, names and values are shown that are known to tell nothing; all else is `'***'`, however it is misspelt,
-misquoted or commented out, and whether the text is a statement at all. In those that read and change rows, texts
-are hidden that log in somewhere. These stay the very same object, for a microsecond, if nothing in them looks like it.
-Leaves to others: what tells nothing (`harmless.py`), which parts of a statement are hidden (`hiding.py`).
+In a statement that may contain a secret (SET, ATTACH, CREATE USER or SECRET, COPY options and the like), only words,
+names and values that are known to be safe are shown. Everything else becomes `'***'`, even if it is misspelled,
+misquoted, commented out or not valid SQL. In queries and DML, only strings that look like credentials are masked.
+Without any, the same string object is returned in about a microsecond.
+
+`harmless.py` lists what is safe, and `hiding.py` finds the parts to mask.
 """
 
 from __future__ import annotations
@@ -18,9 +19,8 @@ from .harmless import CLAUSES, words
 from .hiding import hidden_parts
 
 MASK = "'***'"
-"""What stands in the place of a secret."""
 _LONGEST = 20_000
-"""Characters. Of a longer text that has to be looked into, others see so much."""
+"""A text that needs scanning is truncated to this many characters."""
 
 _FIRST_WORD = re.compile(r"[\s(]*(?:explain\s+(?:analyze\s+)?)?([a-z]+)")
 _OF_ROWS = words(
@@ -30,7 +30,7 @@ _OF_ROWS = words(
     subscribe
     """
 )
-"""First words of statements that are shown whole, as long as there is no sign of a secret."""
+"""Statements that start with these words are shown in full, unless there is a sign of a secret."""
 
 _SIGNS = tuple(
     (found, regex(pattern))
@@ -53,7 +53,7 @@ _SIGNS = tuple(
         ("\n", rf"(?<![,(])\n\s*(?!(?:{CLAUSES})\b)[a-z]+[ \t]+(?!(?:{CLAUSES})\b)['\"\w]"),
     )
 )
-"""What a text in lower case has if it may have a secret: a part that is found fast, and how that goes on."""
+"""Each sign of a secret in lowercase text is a substring that is fast to find, and a pattern that confirms it."""
 _COMMENT = re.compile(r"/\*.*?\*/|--[^\n]*", re.DOTALL)
 _SETS = re.compile(r"(?<!update)\s+set\s")
 _MAY_SET = frozenset({"update", "with"})
@@ -61,7 +61,7 @@ _MAY_SET = frozenset({"update", "with"})
 
 @by_text
 def is_plain(sql: str) -> bool:
-    """Whether a text reads or changes rows and has no sign of a secret, so that its parameters have none either."""
+    """Return whether a text is a query or DML with no sign of a secret, so that its parameters are safe too."""
     lowered = sql.lower()
     first = _FIRST_WORD.match(lowered)
     if first is None or first[1] not in _OF_ROWS:
@@ -77,7 +77,7 @@ def _has_sign(lowered: str) -> bool:
 
 
 def masked(sql: str) -> str:
-    """The text with a mask in the place of each part that may be a secret."""
+    """Return the text with each possible secret replaced by `MASK`."""
     if is_plain(sql):
         return sql
     text = sql[:_LONGEST]

@@ -1,7 +1,4 @@
-"""What DuckDB has by itself, before anything was loaded or made: names of its own that a remote user may use.
-
-Leaves to others: which of them are harmless (`access/builtin.py`).
-"""
+"""This module lists the names that a fresh DuckDB instance defines. `access/builtin.py` says which are harmless."""
 
 from __future__ import annotations
 
@@ -19,7 +16,7 @@ _TABLE_TYPES = frozenset({"table", "table_macro", "pragma"})
 
 @dataclass(frozen=True, slots=True)
 class Native:
-    """The folded names of the views, scalar functions and table functions of a new DuckDB instance."""
+    """These are the case-folded names of the views, scalar functions and table functions of a new DuckDB instance."""
 
     relations: frozenset[str]
     scalars: frozenset[str]
@@ -33,7 +30,7 @@ def native_names() -> Native:
         relations, functions = duck.rows(connection, _RELATIONS), duck.rows(connection, _FUNCTIONS)
     return Native(
         frozenset(name for (name,) in relations),
-        # DuckDB's list has unnest among the functions of a FROM only; `x = ANY (list)` is a call of it as well.
+        # DuckDB lists unnest only as a table function, but `x = ANY (list)` calls it too.
         frozenset(name for name, kind in functions if kind in _SCALAR_TYPES) | {"unnest"},
         frozenset(name for name, kind in functions if kind in _TABLE_TYPES),
     )

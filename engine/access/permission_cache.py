@@ -1,4 +1,4 @@
-"""Which statements were found to be permitted to whom, so that they need not be looked into again."""
+"""This module caches successful privilege checks by user and statement shape."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ _LONGEST_SHAPE = 20_000
 
 
 class Permissions:
-    """What was found to be permitted: shared by the sessions of a database. Safe for threads."""
+    """The sessions of a database share this thread-safe cache of successful privilege checks."""
 
     def __init__(self) -> None:
         self._known: BoundedCache[tuple[str, str], int] = BoundedCache(_REMEMBERED)
 
     def knows(self, user: str, shape: str, version: int) -> bool:
-        """Whether a user may run statements of a shape at this version of the catalog."""
+        """Return whether a user is known to be allowed to run a statement shape at this catalog version."""
         return self._known.get((user, shape)) == version
 
     def learn(self, user: str, shape: str, version: int) -> None:
-        """Remember that."""
+        """Record that a user may run a statement shape at this catalog version."""
         if len(shape) > _LONGEST_SHAPE:
             return
         self._known[user, shape] = version

@@ -12,7 +12,7 @@ from ..types import quote_identifier
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """Its expressions are in DuckDB's SQL, and empty if they were omitted."""
+    """This is a row-level security policy. Its expressions are in DuckDB's SQL, and empty if omitted."""
 
     name: str
     command: str
@@ -23,7 +23,7 @@ class Policy:
 
     @property
     def expressions(self) -> list[str]:
-        """These are the expressions that it has."""
+        """Return the policy's non-empty expressions."""
         return [one for one in (self.using, self.check) if one]
 
 

@@ -1,4 +1,4 @@
-"""For whom a statement is checked: a role, or anybody where there are no users."""
+"""A principal is the subject of a privilege check: a role, or an anonymous client if there are no users."""
 
 from __future__ import annotations
 
@@ -12,34 +12,34 @@ FILE_RIGHTS = frozenset({Right.READ_FILES, Right.WRITE_FILES, Right.LOAD_EXTENSI
 
 
 class Principal(Protocol):
-    """Who may do what."""
+    """A `Principal` answers which privileges a statement's user has."""
 
     @property
     def name(self) -> str:
-        """Its role; empty for anybody."""
+        """Return the role's name, which is empty for an anonymous client."""
         ...
 
     @property
     def identity(self) -> str:
-        """That of its role, which no other one of the name has; empty for anybody."""
+        """Return the role's unique identity, which is empty for an anonymous client."""
         ...
 
     def may(self, right: Right) -> bool:
-        """Whether it has a right on the system."""
+        """Return whether the principal has a system privilege."""
         ...
 
     def may_on(self, target: Object, right: TableRight) -> bool:
-        """Whether it has a right on a table, view or sequence."""
+        """Return whether the principal has a privilege on a table, view or sequence."""
         ...
 
     def owns(self, target: Object) -> bool:
-        """Whether it may do with an object what its owner may."""
+        """Return whether the principal may act as the owner of an object."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class RolePrincipal:
-    """A role. allows_files: whether the server gives the rights on files to all."""
+    """This principal is a role. `allows_files` means that the server grants the file privileges to everyone."""
 
     access: Access
     name: str
@@ -47,37 +47,30 @@ class RolePrincipal:
 
     @property
     def identity(self) -> str:
-        """That of the role."""
         return self.access.role(self.name).identity
 
     def may(self, right: Right) -> bool:
-        """Whether it has a right on the system."""
         return (self.allows_files and right in FILE_RIGHTS) or self.access.may(self.name, right)
 
     def may_on(self, target: Object, right: TableRight) -> bool:
-        """Whether it has a right on a table, view or sequence."""
         return self.access.may_on(self.name, target, right)
 
     def owns(self, target: Object) -> bool:
-        """Whether it may do with an object what its owner may."""
         return self.access.owns(self.name, target)
 
 
 @dataclass(frozen=True, slots=True)
 class Anybody:
-    """A remote client of a database without users: everything, but no files and no foreign code."""
+    """A remote client of a database without users may do everything except access files and load extensions."""
 
     name: str = ""
     identity: str = ""
 
     def may(self, right: Right) -> bool:
-        """Whether it has a right on the system."""
         return right not in FILE_RIGHTS
 
     def may_on(self, target: Object, right: TableRight) -> bool:  # noqa: ARG002  (as in Principal)
-        """It has every right on every table."""
         return True
 
     def owns(self, target: Object) -> bool:  # noqa: ARG002  (as in Principal)
-        """Everything is everybody's."""
         return True

@@ -1,4 +1,4 @@
-"""The rights a role can have: on a table, on a schema, on the whole system."""
+"""This module defines the system and table privileges that a role can have."""
 
 from __future__ import annotations
 
@@ -6,13 +6,15 @@ from enum import StrEnum
 
 
 class Right(StrEnum):
-    """What `GRANT … ON SYSTEM` gives; every admin command names the one it needs.
+    """`GRANT … ON SYSTEM` gives these privileges. Every admin command names the one that it needs.
 
-    MONITOR: see the sessions, statements and locks of others, statistics, and the audit log. OPERATE: KILL, CHECKPOINT,
-    unlocking what others locked, global settings, nodes and shards. DEFINE: CREATE, and with it owning what was made.
-    MANAGE_USERS: roles, passwords, grants. READ_FILES and WRITE_FILES: files, directories and URLs from SQL.
-    LOAD_EXTENSIONS: INSTALL and LOAD, which run foreign code. BACKUP: making, listing and verifying backups, and
-    restoring tables for their owners.
+    - MONITOR shows other users' sessions, statements and locks, statistics, and the audit log.
+    - OPERATE allows KILL, CHECKPOINT, releasing other users' locks, and managing global settings, nodes and shards.
+    - DEFINE allows CREATE. The creator owns the new object.
+    - MANAGE_USERS allows changing roles, passwords and grants.
+    - READ_FILES and WRITE_FILES give SQL access to files, directories and URLs.
+    - LOAD_EXTENSIONS allows INSTALL and LOAD, which run third-party code.
+    - BACKUP allows taking, listing and verifying backups, and restoring tables for their owners.
     """
 
     MONITOR = "MONITOR"
@@ -26,7 +28,7 @@ class Right(StrEnum):
 
 
 class TableRight(StrEnum):
-    """What `GRANT … ON TABLE` gives."""
+    """`GRANT … ON TABLE` gives these privileges."""
 
     SELECT = "SELECT"
     INSERT = "INSERT"

@@ -1,9 +1,10 @@
-"""Roles and what they may do, as values that the catalog keeps.
+"""This module defines roles and their privileges as values stored in the catalog.
 
-Promises: `Access` is immutable; every change makes a new one. Names of roles are looked up without regard to case. What
-an object's owner may do with it is everything; an object without an owner belongs to the superusers.
-Leaves to others: their JSON (`codec.py`), the statements that change them (`commands/ddl/roles.py`), which rights a
-statement needs (`executor/privileges/permission.py`).
+`Access` is immutable, so every change returns a copy. Role names are case-insensitive. An owner has all privileges on
+its object, and an object without an owner belongs to the superusers.
+
+`codec.py` serializes these values, `commands/ddl/roles.py` changes them, and `executor/privileges/permission.py`
+determines which privileges a statement needs.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ if TYPE_CHECKING:
     from .verifiers import Verifier
 
 PUBLIC = "public"
-"""The role that everybody is a member of; nobody logs in as it."""
+"""Every role is a member of this pseudo-role, which cannot log in."""
 
 RELATION = "RELATION"
-"""The kind under which tables, views and sequences have owners and grants: they share their names."""
+"""Tables, views and sequences share a namespace, so their owners and grants are stored under this one kind."""
 
 Object = tuple[str, str, str]
-"""(kind, schema, name), the names folded: what can be owned. kind: RELATION, or that of a definition."""
+"""An ownable object is (kind, schema, name) with case-folded names. The kind is RELATION or that of a schema object."""
 
 COLUMN = "COLUMN "
 """The kind of a column is this followed by its name. Its schema and name are those of its table."""
@@ -38,14 +39,16 @@ COLUMN = "COLUMN "
 COLUMN_RIGHTS = (TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE)
 
 THE_DATABASE: Object = ("DATABASE", "", "")
-"""In a database that CREATE DATABASE has made, what its owner owns."""
+"""This object stands for a database created by CREATE DATABASE, so that it can have an owner."""
 
 NEW_TABLES, NEW_SEQUENCES = "NEW TABLES", "NEW SEQUENCES"
-"""The kinds under which default privileges are kept: as grants on (kind, schema, maker), which stands for all that this
-role will make there. An empty schema is any."""
+"""Default privileges are stored under these kinds, as grants on (kind, schema, creator).
+
+Such a grant covers everything that the role later creates in the schema. An empty schema matches any.
+"""
 
 NO_USER = "duckraft"
-"""The maker of what is made without a user; no role can have this name."""
+"""This is the creator of objects that are created without a user. No role can have this name."""
 
 
 class Priority(IntEnum):
@@ -58,12 +61,12 @@ class Priority(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """Somebody who may log in, or a group of such.
+    """A role is a user or a group of users.
 
-    name: folded. verifier: None if it has no password. connection_limit: how many sessions at once; None for any
-    number. valid_until: when it can log in no more. members_of: the roles whose rights it has, too. system: what was
-    granted to it on the system. settings: what its sessions begin with, by folded name. identity: what no other role
-    has, also none that gets its name later; that of a role from before there were identities is its first name.
+    `name` is case-folded. `verifier` is None without a password. `connection_limit` caps concurrent sessions, unless it
+    is None. Logins fail after `valid_until`. `members_of` lists the roles that it belongs to, `system` its system
+    privileges, and `settings` its sessions' initial settings by case-folded name. `identity` is unique even if the name
+    is reused later; a role that predates identities uses its original name.
     """
 
     name: str
@@ -77,14 +80,14 @@ class Role:
     settings: Mapping[str, str] = field(default_factory=dict)
     identity: str = ""
     statement_limit_ms: int | None = None
-    """How long each statement of it and of its members may run; None for any time."""
+    """Each statement of the role and its members may run this long. None means no limit."""
     concurrency_limit: int | None = None
     """The role, and each of its members, may run this many scans at once on a node."""
     priority: Priority | None = None
     """A role without a priority inherits one."""
     bypasses_policies: bool = False
     inherits: bool = True
-    """Otherwise it has the privileges of its groups only after SET ROLE."""
+    """If this is false, the role has the privileges of its groups only after SET ROLE."""
     locked_settings: Mapping[str, str] = field(default_factory=dict)
     """A session that logs in as this role, or sets it, has these custom settings and cannot change them."""
 
@@ -94,15 +97,14 @@ class Role:
 
 
 BACKUP_ROLE = Role("duckraft_backup", system=frozenset({Right.BACKUP}))
-"""Built in; a database has it from when it is first granted. No other role can have a name that begins so."""
+"""This built-in role is added to a database when it is first granted. Its name prefix is reserved."""
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """All roles, what was granted to them, and what they own.
+    """This holds all roles, grants and owners of a database.
 
-    roles: by name. grants: by object and role. owners: by object. made: how many roles there have been since they have
-    identities.
+    `roles` is keyed by name, `grants` by object and role, and `owners` by object. `made` counts the identities issued.
     """
 
     roles: Mapping[str, Role] = field(default_factory=dict)
@@ -113,12 +115,12 @@ class Access:
 
     @property
     def has_users(self) -> bool:
-        """Whether anybody must log in."""
+        """Return whether any role can log in, which makes authentication mandatory."""
         return any(role.login for role in self.roles.values())
 
     @property
     def needs_newest_format(self) -> bool:
-        """Whether it has something that earlier releases would forget, or fail to enforce."""
+        """Return whether a feature is in use that earlier releases would drop or fail to enforce."""
         return (
             bool(self.row_security)
             or any(kind.startswith(COLUMN) for kind, _, _ in self.grants)
@@ -134,16 +136,16 @@ class Access:
         )
 
     def find(self, name: str) -> Role | None:
-        """The role of this name, or None. PUBLIC is none."""
+        """Return the role of this name, or None. PUBLIC is not a role."""
         return self.roles.get(name.lower())
 
     def find_same(self, name: str, identity: str) -> Role | None:
-        """The role of this name, unless it is another one than that of this identity."""
+        """Return the role of this name if it has the given identity, or else None."""
         found = self.find(name)
         return found if found is not None and found.identity == identity else None
 
     def role(self, name: str) -> Role:
-        """The role of this name. Raises ProgrammingError (42704)."""
+        """Return the role of this name. Raises ProgrammingError (42704)."""
         found = self.find(name)
         if found is None:
             raise ProgrammingError(
@@ -152,7 +154,7 @@ class Access:
         return found
 
     def is_superuser(self, name: str) -> bool:
-        """Whether the role itself is one: membership in a superuser's role does not count, as in PostgreSQL."""
+        """Return whether a role is a superuser. As in PostgreSQL, this is not inherited through membership."""
         found = self.find(name)
         return found is not None and found.superuser
 
@@ -176,7 +178,7 @@ class Access:
         return frozenset(found)
 
     def may(self, name: str, right: Right) -> bool:
-        """Whether a role has a right on the system."""
+        """Return whether a role has a system privilege."""
         if self.is_superuser(name):
             return True
         return any(right in role.system for role in self._with_groups(name))
@@ -185,7 +187,7 @@ class Access:
         return [self.roles[one] for one in self.acting_as(name) if one in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
-        """The lowest limit of a role and of those that it is a member of. Superusers have none."""
+        """Return the lowest statement limit of a role and its groups, or None. Superusers have no limit."""
         known = () if self.is_superuser(name) else self._with_groups(name)
         return min((role.statement_limit_ms for role in known if role.statement_limit_ms), default=None)
 
@@ -216,18 +218,18 @@ class Access:
         }
 
     def owns(self, name: str, target: Object) -> bool:
-        """Whether a role owns an object, or may do what its owner may."""
+        """Return whether a role owns an object or may act as its owner."""
         return self.is_superuser(name) or self.owners.get(target) in self.acting_as(name)
 
     def may_on(self, name: str, target: Object, right: TableRight) -> bool:
-        """Whether a role has a right on a table, view or sequence."""
+        """Return whether a role has a privilege on a table, view or sequence."""
         if self.owns(name, target):
             return True
         granted = self.grants.get(target, {})
         return any(right in granted.get(one, ()) for one in self.acting_as(name))
 
     def granted_columns(self, name: str, table: Object, right: TableRight) -> set[str]:
-        """Return the columns on which a role has a privilege by a grant of its own."""
+        """Return the columns on which a role has a privilege through a column-level grant."""
         return {
             one[0].removeprefix(COLUMN) for one in self.columns_of(table) if self.may_on(name, one, right)
         }
@@ -276,7 +278,7 @@ class Access:
         return replace(self, row_security={key: one for key, one in changed.items() if one != RowSecurity()})
 
     def with_columns(self, table: Object, old: Sequence[str], new: Sequence[str]) -> Access:
-        """Have grants and policies follow a renamed column. The grants of a dropped one go with it."""
+        """Update grants and policies for a renamed column, and remove the grants of dropped columns."""
         changed = self
         for at, name in enumerate(old):
             if name not in new:
@@ -293,28 +295,28 @@ class Access:
         return changed
 
     def may_write(self, name: str, target: Object) -> bool:
-        """Whether a role may change rows of a table in any way."""
+        """Return whether a role has any write privilege on a table or one of its columns."""
         rights = (TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE, TableRight.TRUNCATE)
         return any(
             self.may_on(name, one, right) for one in (target, *self.columns_of(target)) for right in rights
         )
 
     def with_role(self, role: Role) -> Access:
-        """With a role added, or put in the place of the one of that name."""
+        """Add a role, or replace the role of the same name."""
         return replace(self, roles={**self.roles, role.name: role})
 
     def with_new_role(self, name: str) -> Access:
-        """With a role that there has not been before, whatever others had its name."""
+        """Add a role with a new identity, distinct from earlier roles of the same name."""
         made = self.made + 1
         return replace(self.with_role(Role(name, identity=f"{name}#{made}")), made=made)
 
     def with_built_in(self, names: Iterable[str]) -> Access:
-        """With the built-in role, if it is among these."""
+        """Add the built-in backup role if it is among `names` and does not exist yet."""
         is_named = BACKUP_ROLE.name in (name.lower() for name in names)
         return self.with_role(BACKUP_ROLE) if is_named and self.find(BACKUP_ROLE.name) is None else self
 
     def without_role(self, name: str) -> Access:
-        """Without a role and all that was granted to it. Raises ProgrammingError (2BP01) if it owns anything."""
+        """Remove a role and its grants. Raises ProgrammingError (2BP01) if it owns objects or a policy names it."""
         role = self.role(name)
         owned = sorted(target for target, owner in self.owners.items() if owner == role.name)
         if owned:
@@ -341,7 +343,7 @@ class Access:
         return self.with_roles_of(replace(self, roles=roles))
 
     def with_roles_of(self, other: Access) -> Access:
-        """With the roles of another. Grants and owners follow a role that has a new name there, and go with one."""
+        """Adopt the roles of `other`. Grants and ownership follow renamed roles, and are removed with dropped ones."""
         now = {role.identity: role.name for role in other.roles.values()}
         names = {role.name: now[role.identity] for role in self.roles.values() if role.identity in now}
         names[PUBLIC] = PUBLIC
@@ -358,7 +360,7 @@ class Access:
         return Access(other.roles, _filled(grants), owners, other.made, row_security)
 
     def with_membership(self, name: str, group: str) -> Access:
-        """With one role a member of another. Raises ProgrammingError (0LP01) where that would be a circle."""
+        """Make a role a member of another. Raises ProgrammingError (0LP01) if that would form a cycle."""
         role, other = self.role(name), self.role(group)
         if role.name in self.memberships(other.name):
             raise ProgrammingError(
@@ -369,33 +371,33 @@ class Access:
         return self.with_role(replace(role, members_of=role.members_of | {other.name}))
 
     def with_grant(self, target: Object, name: str, rights: Iterable[TableRight]) -> Access:
-        """With rights on an object granted to a role or to PUBLIC."""
+        """Grant privileges on an object to a role or to PUBLIC."""
         granted = self.grants.get(target, {})
         one = self._grantee(name)
         added = {**granted, one: granted.get(one, frozenset()) | frozenset(rights)}
         return replace(self, grants={**self.grants, target: added})
 
     def without_grant(self, target: Object, name: str, rights: Iterable[TableRight]) -> Access:
-        """Without these rights of a role on an object."""
+        """Revoke a role's privileges on an object."""
         granted = self.grants.get(target, {})
         one = self._grantee(name)
         left = {**granted, one: granted.get(one, frozenset()) - frozenset(rights)}
         return replace(self, grants=_filled({**self.grants, target: left}))
 
     def with_owner(self, target: Object, name: str) -> Access:
-        """With an owner of an object; an empty name is none."""
+        """Set the owner of an object. An empty name removes the owner."""
         owners = {known: owner for known, owner in self.owners.items() if known != target}
         return replace(self, owners={**owners, target: self.role(name).name} if name else owners)
 
     def with_owners(self, targets: Iterable[Object], name: str) -> Access:
-        """With a role as the owner of objects that have none."""
+        """Make a role the owner of the given objects that have no owner yet."""
         changed = self
         for target in targets:
             changed = changed if target in changed.owners else changed.with_owner(target, name)
         return changed
 
     def with_defaults(self, target: Object, kind: str, maker: str) -> Access:
-        """With what a maker's default privileges of a kind, such as NEW_TABLES, grant on an object that is new."""
+        """Apply the creator's default privileges of a kind, such as NEW_TABLES, to a new object."""
         changed = self
         for schema in ("", target[1]):
             for name, rights in self.grants.get((kind, schema, maker.lower()), {}).items():
@@ -403,7 +405,7 @@ class Access:
         return changed
 
     def without_objects(self, gone: Iterable[Object]) -> Access:
-        """Without the owners of objects that are no more, and the grants on them."""
+        """Remove the owners, grants and policies of dropped objects."""
         left = set(gone)
         left |= {one for one in self.grants if _is_default(one[0]) and ("SCHEMA", "main", one[1]) in left}
         left |= {one for one in self.grants if _whole(one) in left}
@@ -415,7 +417,7 @@ class Access:
         )
 
     def with_renamed(self, old: Object, new: Object) -> Access:
-        """With what is known of one object under another name."""
+        """Move an object's owner, grants and policies to its new name."""
         names = {old: new} | {one: (one[0], *new[1:]) for one in self.columns_of(old)}
         return replace(
             self,
@@ -425,7 +427,7 @@ class Access:
         )
 
     def check_grantees(self, names: Iterable[str]) -> None:
-        """Raise ProgrammingError (42704) for one that is neither a role nor PUBLIC."""
+        """Raise ProgrammingError (42704) if a name is neither a role nor PUBLIC."""
         for name in names:
             self._grantee(name)
 
@@ -450,7 +452,7 @@ def _is_default(kind: str) -> bool:
 def _filled(
     grants: Mapping[Object, Mapping[str, frozenset[TableRight]]],
 ) -> dict[Object, dict[str, frozenset[TableRight]]]:
-    """Grants without those of nothing."""
+    """Return the grants without empty entries."""
     kept = {
         target: {role: rights for role, rights in granted.items() if rights}
         for target, granted in grants.items()

@@ -1,19 +1,21 @@
-"""CREATE, ALTER and DROP of roles, GRANT, REVOKE, OWNER TO: from their text to values.
+"""This module parses role DDL, GRANT, REVOKE and OWNER TO.
 
     CREATE USER|ROLE [IF NOT EXISTS] name [WITH] [PASSWORD 'text'|NULL] [[NO]LOGIN] [[NO]SUPERUSER]
         [CONNECTION LIMIT n] [STATEMENT LIMIT 'duration'|NULL] [VALID UNTIL 'time'] [IN ROLE name, …]
         [CONCURRENCY LIMIT n|NULL] [PRIORITY LOW|NORMAL|HIGH|NULL] [[NO]BYPASSRLS] [[NO]INHERIT]
-    ALTER USER|ROLE name [WITH] the same, or RENAME TO name
+    ALTER USER|ROLE name [WITH] the same options, or RENAME TO name
     ALTER USER|ROLE name SET setting TO|= value [LOCKED]|DEFAULT, or RESET setting|ALL
     DROP USER|ROLE [IF EXISTS] name, …
-    GRANT|REVOKE right [(column, …)], … ON [TABLE] name, … | ALL TABLES|SEQUENCES IN SCHEMA name TO|FROM role|PUBLIC, …
+    GRANT|REVOKE privilege [(column, …)], … ON [TABLE] name, … | ALL TABLES|SEQUENCES IN SCHEMA name
+        TO|FROM role|PUBLIC, …
     GRANT USAGE ON SCHEMA name TO role, …; GRANT CONNECT ON DATABASE name TO role, …
-    ALTER DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA name, …] GRANT|REVOKE right, … ON TABLES|SEQUENCES TO|FROM …
-    GRANT|REVOKE right, … ON SYSTEM TO|FROM role, …
+    ALTER DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA name, …]
+        GRANT|REVOKE privilege, … ON TABLES|SEQUENCES TO|FROM …
+    GRANT|REVOKE privilege, … ON SYSTEM TO|FROM role, …
     GRANT|REVOKE role, … TO|FROM role, …
     ALTER TABLE|VIEW|SEQUENCE|… name OWNER TO role
 
-Promises: an error names no password. Leaves to others: whether the roles and tables are there, who may say it.
+Errors never quote a password. The parser checks neither that the roles and tables exist, nor the user's privileges.
 """
 
 from __future__ import annotations
@@ -53,7 +55,7 @@ _OF_ALL = {
     "ROUTINES": ("EXECUTE", "ALL", "ALL PRIVILEGES"),
     "TYPES": ("USAGE", "ALL", "ALL PRIVILEGES"),
 }
-"""What PostgreSQL grants on such things, and every role may do here."""
+"""PostgreSQL grants these privileges on each kind of object. In duckraft, every role has them."""
 _ROLE_WORDS = ("USER", "ROLE", "GROUP")
 _SWITCHES: dict[str, tuple[str, bool]] = {
     "LOGIN": ("login", True),
@@ -70,7 +72,10 @@ _MOST_CONNECTIONS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class CreateRole:
-    """changes: fields of `Role` by name, but the password as text under `password`. in_roles: it becomes a member."""
+    """This is a parsed CREATE USER or CREATE ROLE. The new role becomes a member of `in_roles`.
+
+    `changes` holds `Role` fields by name, except that the password is text under `password`.
+    """
 
     name: str
     changes: Mapping[str, Any]
@@ -80,7 +85,7 @@ class CreateRole:
 
 @dataclass(frozen=True, slots=True)
 class AlterRole:
-    """changes: as in CreateRole, only what is said. new_name: of RENAME TO."""
+    """This is a parsed ALTER USER. `changes` has only the given options, and `new_name` comes from RENAME TO."""
 
     name: str
     changes: Mapping[str, Any]
@@ -89,7 +94,10 @@ class AlterRole:
 
 @dataclass(frozen=True, slots=True)
 class SetForRole:
-    """ALTER USER … SET and RESET. setting: folded; None for all. value: None for none of the role's own."""
+    """This is a parsed ALTER USER … SET or RESET.
+
+    `setting` is case-folded, or None for all settings. A `value` of None removes the role's own value.
+    """
 
     name: str
     setting: str | None
@@ -99,7 +107,7 @@ class SetForRole:
 
 @dataclass(frozen=True, slots=True)
 class DropRoles:
-    """DROP USER."""
+    """This is a parsed DROP USER or DROP ROLE."""
 
     names: tuple[str, ...]
     if_exists: bool
@@ -107,7 +115,10 @@ class DropRoles:
 
 @dataclass(frozen=True, slots=True)
 class GrantOnTables:
-    """tables: their names with qualifiers; None for all in `schema`. gives: GRANT, not REVOKE."""
+    """This grants table privileges, or revokes them if `gives` is false.
+
+    `tables` holds qualified names, or is None for all tables in `schema`.
+    """
 
     gives: bool
     rights: tuple[TableRight, ...]
@@ -121,7 +132,10 @@ class GrantOnTables:
 
 @dataclass(frozen=True, slots=True)
 class GrantOnNew:
-    """Default privileges. kind: NEW_TABLES or NEW_SEQUENCES. makers: none for who says it. schemas: none for all."""
+    """This is a parsed ALTER DEFAULT PRIVILEGES.
+
+    `kind` is NEW_TABLES or NEW_SEQUENCES. Empty `makers` means the current user, and empty `schemas` all schemas.
+    """
 
     gives: bool
     rights: tuple[TableRight, ...]
@@ -133,14 +147,14 @@ class GrantOnNew:
 
 @dataclass(frozen=True, slots=True)
 class GrantOfAll:
-    """A GRANT of what all roles have, such as USAGE of a schema."""
+    """This is a GRANT of a privilege that every role already has, such as USAGE on a schema."""
 
     roles: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class GrantOnSystem:
-    """gives: GRANT, not REVOKE."""
+    """This grants system privileges, or revokes them if `gives` is false."""
 
     gives: bool
     rights: tuple[Right, ...]
@@ -149,7 +163,7 @@ class GrantOnSystem:
 
 @dataclass(frozen=True, slots=True)
 class GrantRoles:
-    """gives: GRANT, not REVOKE. groups: the roles that are given."""
+    """This grants `roles` membership in `groups`, or revokes it if `gives` is false."""
 
     gives: bool
     groups: tuple[str, ...]
@@ -158,7 +172,7 @@ class GrantRoles:
 
 @dataclass(frozen=True, slots=True)
 class ChangeOwner:
-    """ALTER … OWNER TO. kind: the word behind ALTER."""
+    """This is a parsed ALTER … OWNER TO. `kind` is the word after ALTER."""
 
     kind: str
     target: tuple[str, ...]
@@ -180,7 +194,7 @@ AccessStatement = (
 
 
 def parse_access(text: str) -> AccessStatement:
-    """The statement in `text`, whose kind is ACCESS. Raises ProgrammingError."""
+    """Parse a statement of the kind ACCESS. Raises ProgrammingError."""
     words = Words(text, _ROLE_USAGE)
     verb = words.name().upper()
     if verb in ("GRANT", "REVOKE"):
@@ -267,7 +281,7 @@ def _password(words: Words) -> str | None:
         return None
     lexeme = words.next
     if lexeme is None or lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
-        # Not `words.error()`, which would show what stands there.
+        # `words.error()` would quote the password.
         raise ProgrammingError(
             "password must be a single-quoted string", sqlstate="42601", position=words.position
         )
@@ -343,7 +357,7 @@ def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRo
         rights, schema = _sequence_rights(named), words.name()
         return GrantOnTables(gives, rights, None, schema, _receivers(words, gives), only_sequences=True)
     behind = [lexeme.upper or lexeme.text for lexeme in words.lexemes[words.index + 1 : words.index + 2]]
-    is_table = behind in (["TO"], ["FROM"], [","], ["."])  # One may be called `schema`.
+    is_table = behind in (["TO"], ["FROM"], [","], ["."])  # A table may be named `schema`.
     if not is_table and (kind := words.take_one("SCHEMA", "DATABASE")):
         _names(words)
         return _of_all(words, named, kind, gives)
@@ -363,7 +377,7 @@ def _granted(words: Words, columns: list[tuple[TableRight, str]] | None = None) 
     named: list[str] = []
     while not (named or columns) or words.take(","):
         named.append(words.name())
-        # Some rights have two words.
+        # Some privileges have two words.
         while words.next is not None and words.next.upper in ("USERS", "FILES", "EXTENSIONS", "PRIVILEGES"):
             named[-1] += f" {words.name()}"
         if columns is not None and words.next is not None and words.next.text == "(":
@@ -396,7 +410,7 @@ def _defaults(words: Words) -> GrantOnNew | GrantOfAll:
 
 
 def _of_all(words: Words, named: list[str], kind: str, gives: bool) -> GrantOfAll:
-    """Raises NotSupportedError unless it gives what all have."""
+    """Parse a GRANT of privileges that every role has. Raises NotSupportedError for other privileges or REVOKE."""
     if not gives or any(name.upper() not in _OF_ALL[kind] for name in named):
         raise NotSupportedError(
             f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
@@ -406,7 +420,7 @@ def _of_all(words: Words, named: list[str], kind: str, gives: bool) -> GrantOfAl
 
 
 def _sequence_rights(named: list[str]) -> tuple[TableRight, ...]:
-    """To draw from one takes UPDATE here."""
+    """Parse sequence privileges. USAGE maps to UPDATE, which duckraft requires for drawing values."""
     return _table_rights(["UPDATE" if name.upper() == "USAGE" else name for name in named])
 
 

@@ -1,6 +1,6 @@
-"""What statements are, told by their first words, however these are misspelt.
+"""This module classifies statements for masking by their first words, even if those are misspelled.
 
-Promises: in doubt a statement is one that may carry secrets.
+When in doubt, it assumes that a statement may contain secrets.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ OF_DATA = words(
     BACKUP VERIFY RESTORE SUBSCRIBE PROMOTE REWRITE OPTIMIZE
     """
 )
-"""First words of statements whose values are data, or names."""
+"""These verbs start statements whose values are only data or names."""
 GUARDED = SETTING | WITH_PATH | DEFINING | {"COPY"}
-"""Those of statements that may carry secrets."""
+"""These verbs start statements that may contain secrets."""
 
 MODIFIERS = words("OR REPLACE TEMP TEMPORARY PERSISTENT LOCAL UNIQUE RECURSIVE IF NOT EXISTS")
-"""What may stand between CREATE and a name, besides what it is about."""
+"""These words may appear between CREATE and a name, in addition to the object type."""
 DATA_OBJECTS = frozenset(
     {"TABLE", "VIEW", "INDEX", "SEQUENCE", "MACRO", "FUNCTION", "TYPE", "SCHEMA", "TRIGGER"}
 )
 OBJECTS = frozenset({"USER", "ROLE", "GROUP", "SECRET", "SYSTEM", "SERVER", "ALERT", "NODE", "DATABASE"})
-"""What CREATE and ALTER may be about: with data alone, and with what may be a secret."""
+"""DDL on these object types may contain secrets, unlike DDL on `DATA_OBJECTS`."""
 SCOPES = frozenset({"GLOBAL", "SESSION", "LOCAL", "VARIABLE", "CLUSTER", "PERSIST", "PERSISTENT"})
-"""What may stand between SET and a name."""
+"""These words may appear between SET and a name."""
 
 
 def meant(word: str) -> str:
-    """The verb that a word is or is most like, in doubt one that may carry a secret; itself if it is like none."""
+    """Return the verb that a word most resembles, preferring guarded verbs, or the word itself if none is close."""
     if word in GUARDED or word in OF_DATA or word in OBJECTS | SCOPES | MODIFIERS:
         return word
     guarded, likeness = _nearest(word, GUARDED)
@@ -48,8 +48,8 @@ def meant(word: str) -> str:
 
 
 def _nearest(word: str, known: frozenset[str]) -> tuple[str, float]:
-    """The known word that a word is most like, and how much it is, up to 1."""
-    from difflib import SequenceMatcher  # Late: seldom is one misspelt.
+    """Return the known word that is most similar to `word`, and the similarity from 0 to 1."""
+    from difflib import SequenceMatcher  # Imported lazily: misspellings are rare.
 
     found = ((SequenceMatcher(None, word, other).ratio(), other) for other in known)
     likeness, other = max(found)
@@ -57,7 +57,7 @@ def _nearest(word: str, known: frozenset[str]) -> tuple[str, float]:
 
 
 def is_about_data(word: str) -> bool:
-    """Whether CREATE and ALTER are about something without secrets, if this word is behind them."""
+    """Return whether the word after CREATE or ALTER names an object type that has no secrets."""
     if word in DATA_OBJECTS | OBJECTS:
         return word in DATA_OBJECTS
     likeness = _nearest(word, DATA_OBJECTS)[1]

@@ -1,8 +1,9 @@
-"""What is kept of a password: enough to check a log-in by SCRAM-SHA-256 (RFC 5802, RFC 7677), not enough to log in.
+"""A verifier is the stored form of a password for SCRAM-SHA-256 (RFC 5802, RFC 7677).
 
-Promises: the password itself leaves no trace here; the text form is that of PostgreSQL, so a verifier made there can be
-given to `CREATE USER … PASSWORD '…'` as it is.
-Leaves to others: the exchange of messages (`proxy/authentication.py`), keeping verifiers (`catalog`).
+It suffices to check a login but not to log in, and the password itself is not retained. The text form is PostgreSQL's,
+so a verifier from PostgreSQL can be passed to `CREATE USER … PASSWORD '…'` unchanged.
+
+`proxy/authentication.py` implements the message exchange, and `catalog` stores the verifiers.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from dataclasses import field
 from ..lazy import dataclass, regex
 
 ITERATIONS = 4096
-"""How often a guess must be hashed; what PostgreSQL and its clients expect."""
+"""This is the PBKDF2 iteration count that PostgreSQL and its clients expect."""
 
 _MAX_ITERATIONS = 10_000_000
-"""A client would compute for seconds; more is a way to hang it."""
+"""This many iterations already take a client seconds, and more could be used to hang it."""
 
 _SALT_BYTES = 16
 _KEY_BYTES = 32
@@ -43,10 +44,10 @@ _PROHIBITED = (
 
 @dataclass(frozen=True, slots=True)
 class Verifier:
-    """A verifier of SCRAM-SHA-256.
+    """This is a SCRAM-SHA-256 verifier.
 
-    iterations: of PBKDF2. salt: its salt. stored_key, server_key: 32 bytes each, as RFC 5802 names them. They are not
-    shown by `repr`.
+    `iterations` and `salt` are the PBKDF2 parameters. `stored_key` and `server_key` are the 32-byte keys of RFC 5802,
+    which `repr` omits.
     """
 
     iterations: int
@@ -56,7 +57,7 @@ class Verifier:
 
     @classmethod
     def of(cls, password: str, iterations: int = ITERATIONS, salt: bytes | None = None) -> Verifier:
-        """The verifier of this password, with a random salt unless one is given."""
+        """Derive the verifier of a password, with a random salt unless one is given."""
         salt = secrets.token_bytes(_SALT_BYTES) if salt is None else salt
         salted = hashlib.pbkdf2_hmac("sha256", saslprep(password).encode(), salt, iterations)
         client_key = hmac.digest(salted, b"Client Key", "sha256")
@@ -65,7 +66,7 @@ class Verifier:
 
     @classmethod
     def parse(cls, text: str) -> Verifier | None:
-        """The verifier that this text is, or None if it is none (and so may be a password)."""
+        """Parse a verifier, or return None if the text is not one and so may be a password."""
         found = _TEXT.fullmatch(text)
         if found is None:
             return None
@@ -80,22 +81,22 @@ class Verifier:
         return cls(iterations, salt, stored_key, server_key) if is_sound else None
 
     def __str__(self) -> str:
-        """PostgreSQL's text: `SCRAM-SHA-256$iterations:salt$stored key:server key`, the three in base64."""
+        """Return PostgreSQL's format, `SCRAM-SHA-256$iterations:salt$stored key:server key`, with bytes in base64."""
         salt, stored, server = (
             b64encode(part).decode() for part in (self.salt, self.stored_key, self.server_key)
         )
         return f"SCRAM-SHA-256${self.iterations}:{salt}${stored}:{server}"
 
     def accepts(self, password: str) -> bool:
-        """Whether this is the password; takes the same time for a right and a wrong one."""
+        """Return whether a password is correct, using a constant-time comparison."""
         other = Verifier.of(password, self.iterations, self.salt)
         return hmac.compare_digest(self.stored_key, other.stored_key)
 
 
 def saslprep(text: str) -> str:
-    """The password as RFC 4013 prepares it, so that it does not matter how a keyboard composes its letters.
+    """Normalize a password according to RFC 4013, so that Unicode composition does not matter.
 
-    What RFC 4013 forbids is taken as it is, as PostgreSQL and its clients do.
+    A password that RFC 4013 prohibits is used unchanged, as in PostgreSQL and its clients.
     """
     mapped = "".join(
         " " if stringprep.in_table_c12(char) else char for char in text if not stringprep.in_table_b1(char)

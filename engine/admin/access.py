@@ -1,7 +1,7 @@
-"""`db.access`: users and roles, what they may do, what they have done.
+"""`db.access` manages users, roles and privileges, and reads the audit log.
 
-Promises: a password is not in any statement that this sends: its verifier is. Leaves to others: what the statements do
-(`commands/ddl/roles.py`), log-ins (`gateway/services/access_control.py`).
+The statements that it sends contain verifiers, never passwords. `commands/ddl/roles.py` executes them, and
+`gateway/services/access_control.py` handles logins.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from .sharding import Name, quoted_name
 from .system_tables.registry import LISTS
 
 PUBLIC = "PUBLIC"
-"""The grantee that stands for everybody."""
+"""This grantee stands for all roles."""
 
 
 @dataclass(frozen=True, slots=True)
 class UserInfo:
-    """A row of `duckraft.users`. connection_limit: None for any number. valid_until: None for ever.
+    """This is a row of `duckraft.users`.
 
-    settings: each as `name=value`.
+    `connection_limit` and `valid_until` are None if unlimited. Each item of `settings` has the form `name=value`.
     """
 
     user_name: str
@@ -47,7 +47,7 @@ class UserInfo:
 
 @dataclass(frozen=True, slots=True)
 class GrantInfo:
-    """A row of `duckraft.grants`. object_kind: `SYSTEM`, `RELATION`, `SCHEMA`, `MACRO` or `TYPE`."""
+    """This is a row of `duckraft.grants`. `object_kind` is `SYSTEM`, `RELATION`, `SCHEMA`, `MACRO` or `TYPE`."""
 
     grantee: str
     granted: str
@@ -58,7 +58,7 @@ class GrantInfo:
 
 @dataclass(frozen=True, slots=True)
 class AuditEntry:
-    """A row of `duckraft.audit`. outcome: an SQLSTATE, `00000` for success."""
+    """This is a row of `duckraft.audit`. `outcome` is an SQLSTATE, `00000` for success."""
 
     happened_at: datetime
     event: str
@@ -72,22 +72,22 @@ class AuditEntry:
 
 
 class Access:
-    """Users, roles and rights. execute: runs a statement."""
+    """This API manages users, roles and privileges by running statements through `execute`."""
 
     def __init__(self, gateway: Gateway, execute: Callable[[str, Parameters], Result]) -> None:
         self._gateway = gateway
         self._execute = execute
 
     def users(self) -> list[UserInfo]:
-        """The users and roles, by name."""
+        """Return the users and roles, sorted by name."""
         return [UserInfo(*row) for row in LISTS["users"].contents(self._gateway)]
 
     def grants(self) -> list[GrantInfo]:
-        """What roles may do, and what they own."""
+        """Return the privileges and owned objects of all roles."""
         return [GrantInfo(*row) for row in LISTS["grants"].contents(self._gateway)]
 
     def audit(self) -> list[AuditEntry]:
-        """The last entries of the audit log, the oldest first."""
+        """Return the recent audit log entries, oldest first."""
         return [AuditEntry(*row) for row in LISTS["audit"].contents(self._gateway)]
 
     def create_user(
@@ -100,10 +100,10 @@ class Access:
         valid_until: datetime | None = None,
         in_roles: Sequence[str] = (),
     ) -> UserInfo:
-        """Make a user who can log in.
+        """Create a role that can log in.
 
-        password: or a verifier; None, or an empty one, for a user who cannot log in by one.
-        Raises ProgrammingError: 42710 if there is a role of this name, 42939 for a reserved one.
+        `password` may also be a verifier. If it is None or empty, the user cannot log in by password. Raises
+        ProgrammingError: 42710 if the role exists, 42939 for a reserved name.
         """
         options = [*_password(password), *(["SUPERUSER"] if superuser else [])]
         if connection_limit is not None:
@@ -116,12 +116,12 @@ class Access:
         return self._user(name)
 
     def create_role(self, name: str) -> UserInfo:
-        """Make a role that others can be members of. Raises ProgrammingError, as `create_user`."""
+        """Create a group role. Raises ProgrammingError like `create_user`."""
         self._execute(f"CREATE ROLE {quote_identifier(name)}", None)
         return self._user(name)
 
     def set_password(self, name: str, password: str | None) -> None:
-        """Give a user another password; none for None or an empty one.
+        """Change a user's password. None or an empty string removes it.
 
         Raises ProgrammingError (42704) if there is no such user.
         """
@@ -129,7 +129,7 @@ class Access:
         self._execute(f"ALTER USER {quote_identifier(name)} {options[0]}", None)
 
     def drop_user(self, name: str, *, if_exists: bool = False) -> None:
-        """Take a user or a role away. Raises ProgrammingError: 42704 if there is none, 2BP01 if it owns something."""
+        """Drop a user or role. Raises ProgrammingError: 42704 if it does not exist, 2BP01 if it owns objects."""
         self._execute(f"DROP USER {'IF EXISTS ' if if_exists else ''}{quote_identifier(name)}", None)
 
     def grant(
@@ -138,9 +138,9 @@ class Access:
         to: str,
         on: Name | None = None,
     ) -> None:
-        """Give rights on a table or view (`on`) or, without it, on the system, to a role or `PUBLIC`.
+        """Grant privileges to a role or `PUBLIC`, on the table or view `on`, or on the system if `on` is None.
 
-        Raises ProgrammingError: 0LP01 for a right that there is not, 42704 for a role, 42P01 for a table.
+        Raises ProgrammingError for an unknown privilege (0LP01), role (42704) or table (42P01).
         """
         self._execute(f"GRANT {_rights(rights)} ON {_target(on)} TO {_role(to)}", None)
 
@@ -150,15 +150,15 @@ class Access:
         role: str,
         on: Name | None = None,
     ) -> None:
-        """Take rights back. Raises what `grant` raises."""
+        """Revoke privileges. Raises like `grant`."""
         self._execute(f"REVOKE {_rights(rights)} ON {_target(on)} FROM {_role(role)}", None)
 
     def add_member(self, role: str, member: str) -> None:
-        """Let a role have the rights of another. Raises ProgrammingError: 42704, or 0LP01 for a circle."""
+        """Grant `role` to `member`. Raises ProgrammingError: 42704 for an unknown role, 0LP01 for a cycle."""
         self._execute(f"GRANT {quote_identifier(role)} TO {quote_identifier(member)}", None)
 
     def remove_member(self, role: str, member: str) -> None:
-        """End that. Raises ProgrammingError (42704)."""
+        """Revoke `role` from `member`. Raises ProgrammingError (42704)."""
         self._execute(f"REVOKE {quote_identifier(role)} FROM {quote_identifier(member)}", None)
 
     def _user(self, name: str) -> UserInfo:
@@ -166,14 +166,14 @@ class Access:
 
 
 def _password(password: str | None) -> list[str]:
-    if not password:  # An empty one is none, as in the statements.
+    if not password:  # An empty password means no password, as in SQL.
         return []
     verifier = Verifier.parse(password) or Verifier.of(password)
     return [f"PASSWORD {quote_string(str(verifier))}"]
 
 
 def _rights(rights: Any) -> str:
-    """Rights have no quotes in GRANT: the parser knows them, and refuses others."""
+    """Format privileges for GRANT. They are not quoted, and the parser rejects unknown ones."""
     return str(rights) if isinstance(rights, str) else ", ".join(map(str, rights))
 
 

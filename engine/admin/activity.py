@@ -1,6 +1,6 @@
-"""Who is connected and what goes on, as values; and stopping it.
+"""This module lists sessions, transactions and locks, and cancels or terminates them.
 
-Promises: what is told is what the system tables of the same names show. Nothing here waits for what it stops.
+The results match the system tables of the same names. No method waits for its target to stop.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from .system_tables.registry import LISTS
 
 @dataclass(frozen=True, slots=True)
 class SessionInfo:
-    """A row of `duckraft.sessions`.
+    """This is a row of `duckraft.sessions`.
 
-    state: `active`, `queued`, `waiting`, `idle in transaction`, `failed in transaction` or `idle`. transaction: the id
-    of the one that was begun. statement_at, statement: of the one that runs, or ran last.
+    `state` is `active`, `queued`, `waiting`, `idle in transaction`, `failed in transaction` or `idle`. `transaction` is
+    the id of the explicit transaction. `statement_at` and `statement` describe the current or last statement.
     """
 
     session: str
@@ -39,10 +39,10 @@ class SessionInfo:
 
 @dataclass(frozen=True, slots=True)
 class TransactionInfo:
-    """A row of `duckraft.transactions`.
+    """This is a row of `duckraft.transactions`.
 
-    transaction: its id; None for a query that runs without one. shards: of the database, that it has changed so far.
-    waits_for, blocked_by: the lock that it waits for, and who keeps it from it.
+    `transaction` is the id, or None for a query outside a transaction. `shards` lists the database shards written so
+    far. `waits_for` is the awaited lock, and `blocked_by` lists the blockers.
     """
 
     transaction: str | None
@@ -59,9 +59,9 @@ class TransactionInfo:
 
 @dataclass(frozen=True, slots=True)
 class LockInfo:
-    """A row of `duckraft.locks`. kind: `catalog`, `rows`, `key` or `advisory`. shard: of the database.
+    """This is a row of `duckraft.locks`.
 
-    token: of a lock with a time to live.
+    `kind` is `catalog`, `rows`, `key` or `advisory`. `shard` is a database shard. `token` is set for a lock with a TTL.
     """
 
     owner: str
@@ -80,7 +80,7 @@ class LockInfo:
 
 @dataclass(frozen=True, slots=True)
 class DeadlockInfo:
-    """A row of `duckraft.deadlocks`: one transaction of a circle. victim: whether it had to give way."""
+    """This is a row of `duckraft.deadlocks`: one transaction of a cycle. `victim` is true if it was aborted."""
 
     happened_at: datetime
     transaction: str
@@ -92,38 +92,39 @@ class DeadlockInfo:
 
 
 class Activity:
-    """What goes on in a database. Safe for threads."""
+    """This thread-safe API inspects and stops the activity in a database."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
 
     def sessions(self) -> list[SessionInfo]:
-        """The open sessions, in the order in which they were opened."""
+        """Return the open sessions, oldest first."""
         return [SessionInfo(*row) for row in LISTS["sessions"].contents(self._gateway)]
 
     def active(self) -> list[TransactionInfo]:
-        """The open transactions, the oldest first, then the queries that run without one."""
+        """Return the open transactions, oldest first, followed by the queries that run outside a transaction."""
         return [TransactionInfo(*row) for row in LISTS["transactions"].contents(self._gateway)]
 
     def locks(self) -> list[LockInfo]:
-        """The locks that are held or waited for, in the order of the queues."""
+        """Return the held and awaited locks, in queue order."""
         return [LockInfo(*row) for row in LISTS["locks"].contents(self._gateway)]
 
     def deadlocks(self) -> list[DeadlockInfo]:
-        """The transactions of the last 64 deadlocks, the last deadlock first."""
+        """Return the transactions of the last 64 deadlocks, newest first."""
         return [DeadlockInfo(*row) for row in LISTS["deadlocks"].contents(self._gateway)]
 
     def cancel(self, identifier: str, *, by: str = "") -> None:
-        """Cancel the statement that runs in a session, or in that of a transaction, if one runs.
+        """Cancel the running statement, if any, of the session or transaction with this id.
 
-        by: the session that wants it. Raises ProgrammingError: 42704 if there is none, 42809 for one's own.
+        `by` is the calling session. Raises ProgrammingError: 42704 for an unknown id, 42809 for the caller's own.
         """
         self._other(identifier, by).cancel()
 
     def kill(self, identifier: str, *, by: str = "") -> None:
-        """Roll back a transaction, given by its id or that of its session, which gets 57014 until it rolls back.
+        """Abort a transaction, given its id or its session's. The session gets 57014 until it rolls back.
 
-        Raises ProgrammingError, as `cancel`; also if the session has no transaction, or it is prepared by name.
+        Raises ProgrammingError like `cancel`, and also if the session has no transaction or the transaction is
+        prepared.
         """
         known = self._gateway.transactions.active.get(identifier)
         if known is not None and known.state is State.PREPARED:
@@ -142,9 +143,9 @@ class Activity:
         )
 
     def terminate(self, session: str, *, by: str = "") -> None:
-        """End a session: cancel what it runs, roll back, give up its locks; its client is hung up on.
+        """Terminate a session: cancel its statement, roll back, release its locks and disconnect its client.
 
-        Raises ProgrammingError, as `cancel`.
+        Raises ProgrammingError like `cancel`.
         """
         member = self._other(session, by)
         member.cancel()
@@ -152,13 +153,13 @@ class Activity:
         if server is not None and server.disconnect(member.name):
             return
         if member.is_running:
-            # Not here, where two sessions that end each other would wait for each other.
+            # Use another thread, or two sessions that terminate each other would deadlock.
             start_thread(_close, member, name=f"ends {member.name}")
         else:
             member.close()
 
     def _other(self, identifier: str, by: str, *, in_transaction: bool = False) -> Member:
-        """The session that an id means, which must not be the one that asks."""
+        """Return the session for an id, which must not be the calling session."""
         member = self._gateway.sessions.find(identifier)
         if member is None or (in_transaction and member.transaction is None):
             what = "transaction" if in_transaction else "session or transaction"
@@ -177,5 +178,5 @@ class Activity:
 
 
 def _close(member: Member) -> None:
-    with suppress(Error):  # Nobody is there to be told.
+    with suppress(Error):  # There is no caller to report the error to.
         member.close()

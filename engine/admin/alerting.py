@@ -1,7 +1,7 @@
-"""The part of `db.monitoring` that is about alerts: rules, silences, and who hears of them.
+"""This part of `db.monitoring` manages alert rules, silences and notification targets.
 
-Promises: a rule that was made is durable, in a cluster on all nodes; one whose condition cannot be run is refused.
-Leaves to others: looking at rules and telling (`alerts`).
+Rules are durable, and replicated to all nodes of a cluster. A rule whose condition cannot run is rejected. The `alerts`
+package evaluates the rules and sends the notifications.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from .activity import Activity
 from .system_tables.registry import LISTS
 
 RULES_MAX = 500
-"""How many rules there may be: all are looked at, again and again."""
+"""The number of rules is limited because all of them are evaluated periodically."""
 
 
 @dataclass(frozen=True, slots=True)
 class AlertInfo:
-    """A row of `duckraft.alerts`.
+    """This is a row of `duckraft.alerts`.
 
-    state: `ok`, `pending`, `firing` or `failing`; None before the first look. for_s: how long the condition must be
-    true. value: what it compares.
+    `state` is `ok`, `pending`, `firing` or `failing`, or None before the first evaluation. `for_s` is how long the
+    condition must be true, and `value` is the value that it compares.
     """
 
     name: str
@@ -50,7 +50,7 @@ class AlertInfo:
 
 
 class Alerting(Activity):
-    """Safe for threads. execute: runs a statement for whoever makes rules. owner: the role that they belong to."""
+    """This thread-safe API manages alerts. `execute` runs statements as the caller, and `owner` owns new rules."""
 
     def __init__(
         self, gateway: Gateway, execute: Callable[[str, Parameters], Result], owner: str = ""
@@ -60,20 +60,20 @@ class Alerting(Activity):
         self._owner = owner
 
     def on_alert(self, callback: Callback) -> Callable[[], None]:
-        """Have a function called with each `AlertEvent` from now on, until what this returns is called.
+        """Register a callback for every future `AlertEvent`, and return a function that unregisters it.
 
-        It is called in a thread of its own, one event after the other. In a cluster the primary calls those of its own
-        process.
+        The callback runs in a separate thread, one event at a time. In a cluster, only callbacks in the primary's
+        process are called.
         """
         self._gateway.alerts.start()
         return self._gateway.alerts.notifications.on_alert(callback)
 
     def alerts(self) -> list[AlertInfo]:
-        """The rules, and how each is."""
+        """Return the alert rules and their states."""
         return [AlertInfo(*row) for row in LISTS["alerts"].contents(self._gateway)]
 
     def alert_history(self) -> list[AlertEvent]:
-        """What was told lately, oldest first."""
+        """Return the recent alert events, oldest first."""
         return self._gateway.alerts.board.history()
 
     def create_alert(
@@ -86,9 +86,9 @@ class Alerting(Activity):
         message: str = "",
         or_replace: bool = False,
     ) -> None:
-        """Make a rule. condition: an SQL expression that is true when something is wrong.
+        """Create an alert rule. `condition` is an SQL expression that is true when something is wrong.
 
-        Raises ProgrammingError: 42710 if there is one of this name, others for a condition that cannot be run.
+        Raises ProgrammingError if the name is taken (42710) or the condition cannot run.
         """
         rule = AlertRule(name, condition, round(for_s * 1000), Level(level), message, self._owner)
         self._check(rule)
@@ -116,7 +116,7 @@ class Alerting(Activity):
         level: Level | str | None = None,
         message: str | None = None,
     ) -> None:
-        """Change what is given of a rule, also of a built-in one. Raises ProgrammingError, as `create_alert`."""
+        """Change the given fields of a custom or built-in rule. Raises ProgrammingError like `create_alert`."""
         rule = self._rule(name)
         altered = replace(
             rule,
@@ -131,7 +131,7 @@ class Alerting(Activity):
         self._change(lambda rules: rules.with_rule(altered))
 
     def drop_alert(self, name: str, *, if_exists: bool = False) -> None:
-        """Take a rule away, also a built-in one. Raises ProgrammingError (42704) if there is none."""
+        """Drop a custom or built-in rule. Raises ProgrammingError (42704) if it does not exist."""
         key = name.lower()
         if key not in self._gateway.alerts.rules():
             if if_exists:
@@ -140,7 +140,7 @@ class Alerting(Activity):
         self._change(lambda rules: rules.without_rule(key, is_built_in=key in BUILT_IN))
 
     def reset_alert(self, name: str) -> None:
-        """Give a built-in rule its first form again. Raises ProgrammingError (42704) if there is no such one."""
+        """Restore a built-in rule to its default. Raises ProgrammingError (42704) if it does not exist."""
         if name.lower() not in BUILT_IN:
             raise ProgrammingError(
                 f'built-in alert "{name}" does not exist',
@@ -150,26 +150,29 @@ class Alerting(Activity):
         self._change(lambda rules: rules.with_first(name.lower()))
 
     def silence_alert(self, name: str, for_s: float) -> None:
-        """Tell nobody of an alert for so long; 0 ends that. Raises ProgrammingError (42704) if there is none."""
+        """Silence an alert for `for_s` seconds; 0 ends the silence.
+
+        Raises ProgrammingError (42704) if it is unknown.
+        """
         key = self._rule(name).key
         until = ceil(time.time() + for_s) if for_s > 0 else None
         self._change(lambda rules: rules.with_silence(key, until))
 
     def test_alert(self, name: str) -> dict[str, str]:
-        """Tell of an alert as if it had fired. Returns who was told, and what came of it.
+        """Send a test notification as if an alert had fired, and return the outcome for each recipient.
 
-        Raises ProgrammingError (42704) if there is none.
+        Raises ProgrammingError (42704) if the alert does not exist.
         """
         return dict(self._gateway.alerts.test(self._rule(name)))
 
     def alert_webhook(self) -> str | None:
-        """The URL of the web server that is told of alerts, with all that is secret in it; None for none."""
+        """Return the unmasked URL of the alert webhook, or None if there is none."""
         return self._gateway.alerts.webhook_url() or None
 
     def set_alert_webhook(self, url: str | None) -> None:
-        """Have a web server told of alerts from now on; None: no longer. In a cluster, that is its setting.
+        """Set the alert webhook, or remove it with None. In a cluster, this changes the cluster setting.
 
-        Raises ProgrammingError (22023) for what is no URL.
+        Raises ProgrammingError (22023) for an invalid URL.
         """
         if self._gateway.cluster is not None:
             self._gateway.cluster.configure("alert_webhook", url)
@@ -187,7 +190,7 @@ class Alerting(Activity):
         check(rule.condition, lambda sql: self._execute(sql, None))
 
     def _change(self, change: Callable[[AlertRules], AlertRules]) -> None:
-        """Put other rules in force, made of those that are."""
+        """Apply `change` to the current rules, and publish the result in the catalog."""
         with self._gateway.write_lock:
             catalog = self._gateway.catalog
             changed = change(catalog.alerts)

@@ -1,7 +1,7 @@
-"""`db.backups`: the archive, its base backups, and bringing tables back.
+"""`db.backups` manages the archive and its base backups, and restores tables.
 
-Promises: each method is a statement, so it works on any node of a cluster. All raise errors.Error, 55000 without an
-archive.
+The methods run SQL statements, so they work on any node of a cluster. They raise errors.Error, with 55000 if an archive
+is needed and none is configured.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from .hosts import Open, execute_alone
 T = TypeVar("T")
 
 Moment = datetime | timedelta | str
-"""A time, how long ago it was, or a text such as `'10 minutes ago'`."""
+"""A point in time is given as a timestamp, an age, or a text such as `'10 minutes ago'`."""
 
 
 class Backups:
-    """Safe for threads. open_session: opens a session for one statement."""
+    """This thread-safe API runs each backup statement in a new session from `open_session`."""
 
     def __init__(self, open_session: Open) -> None:
         self._open = open_session
@@ -36,7 +36,7 @@ class Backups:
         backup_interval: timedelta | str | None = None,
     ) -> None:
         """Change the settings that are given. An empty location ends archiving."""
-        # The key first: else the first base backup would be without it.
+        # Set the key first, or the first base backup would be unencrypted.
         given = {
             "_key_file": key_file,
             "_retention": retention,
@@ -48,19 +48,19 @@ class Backups:
                 self._rows(f"SET GLOBAL archive{suffix} = {quote_string(_span(value))}")
 
     def status(self) -> ArchiveStatus | None:
-        """How far the archive is; None without one."""
+        """Return the archive's status, or None if there is no archive."""
         return next((ArchiveStatus(*row) for row in self._rows("SHOW ARCHIVE")), None)
 
     def backups(self) -> list[BackupInfo]:
-        """The base backups, oldest first; none without an archive."""
+        """Return the base backups, oldest first. The list is empty without an archive."""
         return [BackupInfo(*row) for row in self._rows("SHOW BACKUPS")]
 
     def back_up(self, *, full: bool = False) -> BackupInfo:
-        """Make a base backup now. full: it shares no blocks with earlier ones."""
+        """Take a base backup now. A `full` backup shares no blocks with earlier ones."""
         return BackupInfo(*self._rows("BACKUP FULL" if full else "BACKUP")[0])
 
     def verify(self, backup: str | None = None) -> Verification:
-        """Restore a base backup, or the newest, in a scratch place. Raises XX001 for damage or a difference."""
+        """Test-restore a base backup, by default the newest. Raises XX001 for corruption or a mismatch."""
         return Verification(*self._rows(f"VERIFY BACKUP {'' if backup is None else quote_string(backup)}")[0])
 
     def commits(
@@ -71,7 +71,7 @@ class Backups:
         until: Moment | None = None,
         limit: int | None = None,
     ) -> list[CommitInfo]:
-        """What SHOW COMMITS lists."""
+        """Return the archived commits, as SHOW COMMITS lists them."""
         clauses = (
             _clause("OF", table, _name),
             _clause("SINCE", since, _moment),
@@ -81,7 +81,7 @@ class Backups:
         return [CommitInfo(*row) for row in self._rows(f"SHOW COMMITS{''.join(clauses)}")]
 
     def restore_table(self, table: str, to: Moment | CommitInfo, *, name: str | None = None) -> RestoredTable:
-        """Bring a table back as it was at a moment, or just before a commit. name: another one than its own."""
+        """Restore a table as of a point in time, or just before a commit, optionally under another `name`."""
         when = f"BEFORE POSITION {to.position}" if isinstance(to, CommitInfo) else f"AS OF {_moment(to)}"
         session = self._open()
         try:
@@ -100,7 +100,7 @@ def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
 
 
 def _name(text: str) -> str:
-    """A name as SQL writes it, and nothing behind it. Raises ProgrammingError."""
+    """Parse a text that must be exactly one SQL name, and return it quoted. Raises ProgrammingError."""
     words = Words(text, 'Write the table name as in SQL: orders, sales.orders, "Order lines".')
     parts = words.qualified_name()
     words.finish()

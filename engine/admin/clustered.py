@@ -1,4 +1,4 @@
-"""What the parts that are about a cluster share: asking for it where there may be none."""
+"""This module provides the cluster to the admin APIs that require one."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def cluster_of(gateway: Gateway) -> Cluster:
-    """The cluster of a database. Raises OperationalError (55000) if it has none."""
+    """Return the cluster of a database. Raises OperationalError (55000) if it has none."""
     if gateway.cluster is None:
         raise OperationalError(
             "this database is not part of a cluster",

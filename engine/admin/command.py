@@ -1,4 +1,4 @@
-"""What an admin command is."""
+"""This module defines the types for admin commands and their invocations."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A command that is given. session: the name of the session that gives it. execute: runs a statement there.
+    """A `Call` is one invocation of a command.
 
-    text: the statement. tell: gives the session's client notices. is_read_only: whether the session may only read.
+    `session` names the calling session, and `execute` runs a statement in it. `text` is the statement. `tell` sends
+    notices to the client. `is_read_only` is true if the session may only read.
     """
 
     gateway: Gateway
@@ -36,12 +37,14 @@ class Call:
 
 @dataclass(frozen=True)
 class Command:
-    """A command.
+    """A `Command` describes one admin command.
 
-    notation: its grammar. help: a sentence. example: a statement that works, once `prepares` were run. group: the
-    heading in the reference. right: the one it needs; None: anybody may. run: does it; None where statements of a kind
-    of their own do. lists: for `SHOW`, the system table that it reads. refused: the SQLSTATE with which the example
-    fails where there is nothing to do it to.
+    - `notation` is its grammar, `help` a one-sentence description, and `group` its heading in the reference.
+    - `example` is a statement that works after the `prepares` statements have run.
+    - `right` is the required privilege, or None if any user may run it.
+    - `run` implements it, or is None if another statement kind handles it.
+    - `lists` is the system table that a SHOW command reads.
+    - `refused` is the SQLSTATE with which the example fails if it has nothing to act on.
     """
 
     notation: str
@@ -54,23 +57,22 @@ class Command:
     prepares: tuple[str, ...] = ()
     refused: str = ""
     columns: tuple[Column, ...] = ()
-    """Of the rows that `run` gives."""
+    """These are the result columns of `run`."""
     name: str = ""
-    """The words by which `HELP` finds it; those that its grammar begins with unless they are given."""
+    """`HELP` finds the command by this name, which defaults to the leading keywords of its grammar."""
     is_for_superusers: bool = False
-    """Whether no right is enough for it."""
+    """If this is true, only superusers may run the command."""
 
     @cached_property
     def grammar(self) -> Grammar:
-        """What its statements are read by."""
+        """Return the grammar that parses the command."""
         return Grammar(self.notation)
 
     @cached_property
     def words(self) -> tuple[str, ...]:
-        """The words of its name."""
+        """Return the words of the command's name."""
         return tuple((self.name or self.grammar.name).split())
 
 
 def rows_result(columns: Sequence[Column], rows: Sequence[Row], tag: str) -> Result:
-    """A result of these columns and rows."""
     return Result(columns, tag, rows=rows, rowcount=len(rows))

@@ -1,8 +1,7 @@
-"""The virtual database `admin`, for those who expect pgbouncer's convention: sessions in it take admin statements only.
+"""This module implements the virtual database `admin`, which, as in pgbouncer, accepts only admin statements.
 
-Promises: nothing that a table of the user holds can be read or changed there. `SHOW DATABASES`, which is DuckDB's
-elsewhere, has its admin meaning.
-Leaves to others: which sessions are in it (`proxy`), rights (`access`).
+User tables can be neither read nor written there. `SHOW DATABASES` has its admin meaning instead of DuckDB's. `proxy`
+decides which sessions are in this database, and `access` defines the privileges.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from ..parser.lexer import Lexeme, significant
 from . import registry
 
 DATABASE = "admin"
-"""The name under which clients connect to it."""
+"""Clients connect to the console under this database name."""
 
 _TAKEN = frozenset(
     {
@@ -25,17 +24,17 @@ _TAKEN = frozenset(
         StatementKind.EMPTY,
     }
 )
-"""What runs as it stands. BEGIN and COMMIT are there because drivers send them around everything."""
+"""These statement kinds run unchanged. BEGIN and COMMIT are included because drivers wrap everything in them."""
 
 
 _TAIL = frozenset({"WHERE", "ORDER", "LIMIT", "OFFSET"})
 _SETS = frozenset({"SELECT", "UNION", "INTERSECT", "EXCEPT"})
 _QUERIES = _SETS | {"FROM", "WITH", "VALUES", "TABLE", "PIVOT", "UNPIVOT", "DESCRIBE", "SHOW", "SUMMARIZE"}
-"""Words of queries: those of `_SETS` wherever they stand, the others where a query begins."""
+"""These words indicate a query: those in `_SETS` anywhere, and the rest only where a query can begin."""
 
 
 def translated(sql: str) -> str:
-    """The statement to run for one that was sent to the database `admin`. Raises ProgrammingError for all others."""
+    """Return the SQL to run for a statement sent to `admin`. Raises ProgrammingError if it is not allowed there."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     is_databases = words[:2] == ["SHOW", "DATABASES"]
@@ -52,14 +51,14 @@ def translated(sql: str) -> str:
 
 
 def _check_tail(tail: list[Lexeme]) -> None:
-    """Raise ProgrammingError unless a SHOW goes on as its grammar says, and reads no other table."""
+    """Raise ProgrammingError unless the rest of a SHOW follows its grammar and reads no other table."""
     if tail and tail[0].text != ";" and tail[0].upper not in _TAIL:
         raise _refusal(tail[0].start + 1)
     _check_none(tail)
 
 
 def _check_none(lexemes: list[Lexeme]) -> None:
-    """Raise ProgrammingError if there is a query within. `IS DISTINCT FROM` and `extract(… FROM …)` are none."""
+    """Raise ProgrammingError if the lexemes contain a query. `IS DISTINCT FROM` and `extract(… FROM …)` are allowed."""
     for before, lexeme in zip([None, *lexemes], lexemes, strict=False):
         begins = before is None or before.text == "(" or lexeme.upper in _SETS
         if lexeme.upper in _QUERIES and begins:
@@ -67,7 +66,7 @@ def _check_none(lexemes: list[Lexeme]) -> None:
 
 
 def _is_setting(words: list[str]) -> bool:
-    """Whether it is SET, RESET, or SHOW of a setting of ours."""
+    """Return whether the statement is SET, RESET, or SHOW of a duckraft setting."""
     is_ours = words[:1] == ["SHOW"] and "".join(words[1:]).lower() in READABLE
     return words[:1] in (["SET"], ["RESET"]) or is_ours
 

@@ -1,7 +1,7 @@
-"""`db.coordination`: advisory locks, settings of the whole database and of its cluster, members.
+"""`db.coordination` provides advisory locks, database and cluster settings, and cluster membership.
 
-An advisory lock is a name that programs agree on; it locks no data. Those that this takes and those of LOCK RESOURCE
-are the same locks. One without a time to live ends with its owner's session, or when another node becomes the primary.
+An advisory lock is a name that programs agree on; it locks no data. This API and LOCK RESOURCE use the same locks. A
+lock without a TTL is released when its owner's session ends, or on failover.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ _OWNERS = itertools.count(1)
 
 _TTL_MIN_S = 1.0
 _STEP_S = 0.05
-"""How long who waits for a lock with a time to live looks elsewhere at a time."""
+"""A waiter polls a lock with a TTL at this interval."""
 _LOOK_S = 60.0
-"""How long the cluster is asked for a change at a time by who would wait for ever."""
+"""A watch without a timeout waits this long per request for the cluster settings to change."""
 
 
 class LockMode(StrEnum):
-    """How a lock is held: by one owner, or together with others that share it."""
+    """A lock is either held by one owner or shared among several."""
 
     EXCLUSIVE = "exclusive"
     SHARED = "shared"
@@ -49,10 +49,10 @@ class LockMode(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class AdvisoryLock:
-    """A lock that was taken; as a context manager, it is given back at the end.
+    """This is an acquired advisory lock. As a context manager, it releases the lock on exit.
 
-    name: of the resource. owner: who has it, as SHOW LOCKS says. token: of a lock with a time to live, higher than
-    those of all who had it before.
+    `name` is the resource, and `owner` the holder as SHOW LOCKS lists it. A lock with a TTL has a fencing `token`,
+    which is higher than those of all earlier holders.
     """
 
     name: str
@@ -62,7 +62,7 @@ class AdvisoryLock:
     token: int | None = None
 
     def release(self) -> None:
-        """Give it back. Raises ProgrammingError (55000) if it was given back already, or its time is over."""
+        """Release the lock. Raises ProgrammingError (55000) if it was already released or has expired."""
         self.locks.release(self.name, owner=self.owner, mode=self.mode, token=self.token)
 
     def __enter__(self) -> AdvisoryLock:
@@ -73,7 +73,7 @@ class AdvisoryLock:
 
 
 class ResourceLocks:
-    """The advisory locks of a database. Safe for threads. client: who uses them; None for the embedding program."""
+    """This thread-safe API manages advisory locks for `client`, or for the embedding program if that is None."""
 
     def __init__(self, gateway: Gateway, client: Client | None = None) -> None:
         self._gateway = gateway
@@ -89,13 +89,13 @@ class ResourceLocks:
         ttl_s: float | None = None,
         token: int | None = None,
     ) -> AdvisoryLock:
-        """Take a lock, waiting for it if others have it.
+        """Acquire a lock, waiting while another owner holds it. Raises LockTimeoutError (55P03) and DeadlockError.
 
-        timeout_s: how long to wait; 0 for not at all, None for as long as it takes. owner: who it belongs to: the name
-        of a session, whose end gives it back, or any text; the same owner may take a lock several times, and gives it
-        back as often. None for an owner of its own. ttl_s: it lives for so long, whatever becomes of its owner and of
-        the node, and has a token. token: of such a lock that the owner has: if it still lives, it does so for `ttl_s`
-        from now on. Raises LockTimeoutError (55P03) and DeadlockError.
+        - `timeout_s` limits the wait: 0 does not wait, and None waits forever.
+        - `owner` is any text, or the name of a session whose end releases the lock. None generates a unique owner. An
+          owner may acquire a lock repeatedly, and must release it as often.
+        - With `ttl_s`, the lock gets a token and lasts that long, whatever happens to its owner or the node.
+        - `token` identifies such a lock, which is renewed for `ttl_s` if it has not expired.
         """
         mode = LockMode(mode)
         if ttl_s is not None:
@@ -107,7 +107,7 @@ class ResourceLocks:
             if renewed is not None:
                 return AdvisoryLock(name, holder, mode, self, token)
         ends_at = None if timeout_s is None else time.monotonic() + timeout_s
-        # First come, first served: whoever waits for a lock with a time to live has this one meanwhile.
+        # A waiter for a lock with a TTL holds the local lock meanwhile, so that waiters are served in order.
         self._gateway.transactions.locks.acquire(
             holder,
             _resource(name),
@@ -131,7 +131,7 @@ class ResourceLocks:
         owner: str | None = None,
         ttl_s: float | None = None,
     ) -> AdvisoryLock | None:
-        """Take a lock if it is to be had at once; None if others have it."""
+        """Acquire a lock without waiting, or return None if another owner holds it."""
         try:
             return self.acquire(name, timeout_s=0, mode=mode, owner=owner, ttl_s=ttl_s)
         except LockTimeoutError:
@@ -140,10 +140,10 @@ class ResourceLocks:
     def release(
         self, name: str, *, owner: str, mode: LockMode | str | None = None, token: int | None = None
     ) -> None:
-        """Give back what one `acquire` of this owner took; without a mode, an exclusive lock first.
+        """Undo one `acquire` of this owner. Without a mode, an exclusive lock is released first.
 
-        token: of a lock with a time to live, whichever session took it. Raises ProgrammingError: 55000 if there is no
-        such lock, 42501 if it is another role's.
+        `token` releases a lock with a TTL, whichever session acquired it. Raises ProgrammingError: 55000 if the lock is
+        not held, 42501 if it belongs to another role.
         """
         self._check_may_use(name, token)
         if token is not None:
@@ -181,9 +181,9 @@ class ResourceLocks:
     def _take_leased(
         self, name: str, holder: str, ttl_s: float | None, token: int | None, ends_at: float | None
     ) -> int:
-        """Take the lock in the coordination store, and return its token; without `ttl_s` wait until nobody has it.
+        """Acquire the lock in the coordination store, and return its token. Raises LockTimeoutError.
 
-        token: of a lock that is not in the way. Raises LockTimeoutError.
+        Without `ttl_s`, only wait until the lock is free or held under `token`, and return 0.
         """
         store, cluster = self._gateway.coordination, self._gateway.cluster
         owner = holder if cluster is None else f"{holder} on {cluster.node}"
@@ -202,7 +202,7 @@ class ResourceLocks:
 
 
 def _holder(store: Store, name: str) -> leased.LeasedLock | None:
-    """Who has a lock with a time to live; if the store cannot be reached, as far as this process has heard."""
+    """Return the holder of a lock with a TTL, or None. If the store is unreachable, the answer may be stale."""
     try:
         return leased.holder(store, name)
     except StoreUnavailableError:
@@ -221,14 +221,14 @@ def _check_leased(mode: LockMode, ttl_s: float) -> None:
 
 
 class Coordination(ResourceLocks):
-    """What programs agree on. Safe for threads. execute: runs a statement."""
+    """This thread-safe API adds settings and membership to the advisory locks. `execute` runs its statements."""
 
     def __init__(self, gateway: Gateway, execute: Callable[[str, Parameters], Result]) -> None:
         super().__init__(gateway)
         self._execute = execute
 
     def setting(self, name: str) -> str:
-        """The value that a new session finds for a setting. Raises ProgrammingError (42704) if there is none."""
+        """Return a setting's value in a new session. Raises ProgrammingError (42704) for an unknown setting."""
         query = "SELECT value FROM duckraft.settings WHERE system.main.lower(name) = system.main.lower(?)"
         found = self._execute(query, [name])
         rows = found.fetchall()
@@ -239,14 +239,14 @@ class Coordination(ResourceLocks):
         return str(rows[0][0])
 
     def settings(self) -> dict[str, str]:
-        """All settings with the values that a new session finds."""
+        """Return all settings with their values in a new session."""
         found = self._execute("SELECT name, value FROM duckraft.settings ORDER BY name", None)
         return dict(found.fetchall())
 
     def set_setting(self, name: str, value: str | float | bool) -> None:
-        """Give a setting of DuckDB's a value for the whole database, as SET GLOBAL does.
+        """Change a DuckDB setting for the whole database, as SET GLOBAL does.
 
-        Raises ProgrammingError, and NotSupportedError for settings that belong to a session, as duckraft's own do.
+        Raises ProgrammingError, or NotSupportedError for a session-level setting.
         """
         lexemes = significant(name)
         if len(lexemes) != 1 or lexemes[0].kind is not Kind.WORD:
@@ -254,35 +254,35 @@ class Coordination(ResourceLocks):
         given = quote_string(value) if isinstance(value, str) else str(value).lower()
         self._execute(f"SET GLOBAL {name} = {given}", None)
 
-    # The cluster. Without one, these raise OperationalError (55000).
+    # The following methods raise OperationalError (55000) without a cluster.
 
     def members(self) -> list[NodeState]:
-        """The nodes that belong to the cluster, by name."""
+        """Return the cluster's nodes, sorted by name."""
         return list(cluster_of(self._gateway).nodes())
 
     def leader(self) -> str | None:
-        """The node that leads the coordination store; None while there is none."""
+        """Return the leader of the coordination store, or None if there is none."""
         return next((node.name for node in self.members() if node.is_leader), None)
 
     def cluster_settings(self) -> dict[str, str]:
-        """All settings of the cluster with their values, which hold on every node."""
+        """Return all cluster settings with their values, which apply to every node."""
         return cluster_of(self._gateway).configuration()
 
     def cluster_setting(self, name: str) -> str:
-        """The value of one of them. Raises ProgrammingError (42704) if there is none."""
+        """Return the value of a cluster setting. Raises ProgrammingError (42704) for an unknown setting."""
         return self.cluster_settings()[setting_named(name).name]
 
     def set_cluster_setting(self, name: str, value: str | float | None) -> None:
-        """Give a setting of the cluster a value, on all nodes; None for its default.
+        """Change a cluster setting on all nodes. None restores its default.
 
-        Raises ProgrammingError: 42704 for no such setting, 22023 for what it cannot be.
+        Raises ProgrammingError: 42704 for an unknown setting, 22023 for an invalid value.
         """
         cluster_of(self._gateway).configure(name, None if value is None else str(value))
 
     def watch_cluster_settings(self, *, timeout_s: float | None = None) -> Iterator[dict[str, str]]:
-        """The settings of the cluster as they are, then anew whenever they have changed.
+        """Yield the current cluster settings, and again after every change.
 
-        timeout_s: after so long without a change it ends; None: it never does.
+        The iteration ends after `timeout_s` without a change, or never if that is None.
         """
         return _changes(cluster_of(self._gateway), timeout_s)
 

@@ -1,9 +1,10 @@
-"""`db.failover`: which node is the primary, and which nodes take part.
+"""`db.failover` switches the primary, and drains, restarts and removes nodes.
 
-Promises: what is asked for is done, or begun and refused with a reason, when a method returns. The nodes agree on it:
-whatever node is asked, it holds for all, and for the groups of nodes that have a primary.
-Leaves to others: noticing that a node has failed, and doing without it (`replication`); telling groups who is
-drained (`duckraft.proxy.node.groups.upkeep`).
+A method either completes its operation, or raises an error that explains why it stopped. Whichever node is called, the
+change applies to all nodes, and to every replication group that has a primary.
+
+`replication` detects and handles node failures, and `duckraft.proxy.node.groups.upkeep` notifies the groups of drained
+nodes.
 """
 
 from __future__ import annotations
@@ -26,43 +27,43 @@ if TYPE_CHECKING:
     from ..gateway.services.groups import Groups, GroupState
 
 TIMEOUT_S = 60.0
-"""How long a change of nodes may take unless the caller says otherwise."""
+"""This is the default timeout of a node operation."""
 RESTART_TIMEOUT_S = 600.0
-"""For each node, which may have to checkpoint and replay much."""
+"""This timeout applies to each node, which may have much to checkpoint and replay."""
 _LOOK_S, _GIVEN_S = 0.1, 5.0
 
 
 class Failover:
-    """The offices of a cluster's nodes. Safe for threads. Methods raise OperationalError (55000) without a cluster."""
+    """This thread-safe API manages node roles. Methods raise OperationalError (55000) without a cluster."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
 
     def nodes(self) -> list[NodeState]:
-        """The members of the cluster, by name."""
+        """Return the cluster's nodes, sorted by name."""
         return list(cluster_of(self._gateway).nodes())
 
     def primary(self) -> str | None:
-        """The node where changes are made; None while there is none."""
+        """Return the name of the primary, or None if there is none."""
         return next((node.name for node in self.nodes() if node.is_primary), None)
 
     def events(self) -> list[ClusterEvent]:
-        """What happened to the cluster lately, the oldest first."""
+        """Return the recent cluster events, oldest first."""
         return list(cluster_of(self._gateway).events())
 
     def fail_over(self, to: str | None = None, *, timeout_s: float = TIMEOUT_S) -> str:
-        """Make another node the primary while all goes on: this one, or the best. The name of the new primary.
+        """Perform a planned failover to the node `to`, or to the best candidate, and return the new primary's name.
 
-        Raises ProgrammingError (42704) for no such node, OperationalError (55000) for one that cannot be.
+        Raises ProgrammingError (42704) for an unknown node, OperationalError (55000) for an ineligible one.
         """
         return cluster_of(self._gateway).fail_over(to, timeout_s)
 
     def drain(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Take a node's offices from it, for instance before it is stopped; its clients may stay until they leave.
+        """Move all leadership away from a node, for example before stopping it. Its clients stay connected.
 
-        It stays the primary of a group in which no other node could be.
-        Raises ProgrammingError (42704) for no such node, OperationalError if no other node takes over in time (55000,
-        57P03). The node is then as it was before.
+        The node remains the primary of any group that has no other candidate. Raises ProgrammingError (42704) for an
+        unknown node, and OperationalError (55000, 57P03) if no other node takes over in time. The node then returns to
+        its previous state.
         """
         was_active = any(one.name == node and one.state == "active" for one in self.nodes())
         try:
@@ -88,47 +89,49 @@ class Failover:
         )
 
     def _to_hand_over(self, node: str) -> list[str]:
-        """The groups whose primary a node is, while they have another one that is there and not drained."""
+        """Return the groups that a node leads and that have another live, undrained node."""
         others = {one.name for one in self.nodes() if one.state == "active"} - {node}
         states = () if self._gateway.groups is None else self._gateway.groups.states()
         return [one.name for one in states if one.primary == node and others.intersection(one.present)]
 
     def restart(self, node: str | None = None, *, timeout_s: float = RESTART_TIMEOUT_S) -> list[str]:
-        """Restart a node, or for None all nodes one by one, with the version that is installed. Gives their order.
+        """Restart a node with the installed version, or all nodes in turn for None, and return the order.
 
         This node is last, and restarts after the call. Raises OperationalError (55000) while a replica is down.
         """
-        from .restarts import restart_nodes  # Late: few programs need it.
+        from .restarts import restart_nodes  # Imported lazily: few programs need it.
 
         return restart_nodes(self._gateway, None if node is None else [node], timeout_s)
 
     def resume(self, node: str) -> None:
-        """Have a drained node take part again, or one that waits for it after a failure. Raises as `drain`."""
+        """Reactivate a node that is drained or awaits manual recovery. Raises like `drain`."""
         cluster_of(self._gateway).resume(node)
 
     def remove(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Have a node belong to the cluster no longer. Its data directory stays, and cannot come back.
+        """Remove a node from the cluster. Its data directory remains, but cannot rejoin.
 
-        With `balancing = 'on'`, one that is up is drained, and first gives its groups to others, however long that
-        takes. Else its groups go on with one replica less, until a new node of its name takes its place, or they are
-        given another.
-        Raises ProgrammingError (42704) for no such node, OperationalError (55006) for one that is up and not drained,
-        or up and needed by a group.
+        With `balancing = 'on'`, a live node is first drained and its groups are moved to other nodes, however long that
+        takes. Otherwise its groups continue with one replica fewer, until a new node of the same name replaces it or
+        they are assigned another.
+
+        Raises ProgrammingError (42704) for an unknown node, and OperationalError (55006) for a live node that is not
+        drained or that a group needs.
         """
         cluster, groups = cluster_of(self._gateway), self._gateway.groups
         self._give_away(node, timeout_s)
         member = next((one for one in cluster.nodes() if one.name == node), None)
         if groups is not None and member is not None:
-            _leave(groups, member)  # First, since it may be needed for the majority that lets it go.
+            # This comes first, since the node may be needed for the quorum that removes it.
+            _leave(groups, member)
         cluster.remove(node, timeout_s)
 
     def _give_away(self, node: str, timeout_s: float) -> None:
-        """Where the cluster balances itself: drain a node, and wait while others can take what it keeps."""
+        """If balancing is on, drain a node and wait while the balancer can move its groups elsewhere."""
         cluster = cluster_of(self._gateway)
         records = GroupRecords(cluster.store)
 
         def state() -> str | None:
-            """That of the node, while it is there and the cluster would do it."""
+            """Return the node's state, or None if it is down or balancing is not on."""
             is_on = cluster.configuration()["balancing"] == "on"
             return next(
                 (one.state for one in cluster.nodes() if one.name == node and one.is_present and is_on), None
@@ -136,13 +139,13 @@ class Failover:
 
         if state() == "active" and all(self._can_be_taken(node)):
             self.drain(node, timeout_s=timeout_s)
-            until(lambda: state() != "active", timeout_s)  # This node may not have heard of it yet.
+            until(lambda: state() != "active", timeout_s)  # The local view may lag.
         while state() == "draining" and any(self._can_be_taken(node)):
             until(lambda: all(node not in one.nodes for one in records.read().groups), _GIVEN_S)
 
     def _can_be_taken(self, node: str) -> list[bool]:
-        """For each group that a node keeps, whether the balancer is going to free the node of it."""
-        from ..sharding.rebalancing.rules import frees  # Late: no other command parses statements.
+        """Return, for each group on a node, whether the balancer will move it off that node."""
+        from ..sharding.rebalancing.rules import frees  # Imported lazily: no other command parses statements.
         from .measurements.survey import survey
 
         state = survey(self._gateway).state
@@ -151,29 +154,29 @@ class Failover:
         return [one.name == moving or frees(state, node, one) for one in state.groups if node in one.nodes]
 
     def set_recovery(self, node: str, strategy: str) -> None:
-        """What happens when a node comes back after a failure.
+        """Set how a node rejoins after a failure.
 
-        strategy: `immediate`: it takes part at once; `delayed 30s`: once it has been up for so long; `manual`: when it
-        is resumed. Raises ProgrammingError (22023) for another one, (42704) for no such node.
+        `strategy` is `immediate`, `delayed 30s` (after being up that long) or `manual` (when it is resumed). Raises
+        ProgrammingError: 22023 for another strategy, 42704 for an unknown node.
         """
         cluster_of(self._gateway).set_recovery(node, _strategy(strategy))
 
 
 def _leave(groups: Groups, node: NodeState) -> None:
-    """Have the groups of a node that may be removed count it no longer. Raises errors.Error."""
+    """Remove a node from its groups' membership, if it may leave the cluster. Raises errors.Error."""
     states = [one for one in groups.states() if node.name in one.nodes]
     if node.is_present:
         for state in states:
             _check_does_without(state, node.name)
         if node.state != "draining":
-            return  # The cluster refuses it.
+            return  # The cluster will reject the removal.
     for state in states:
         if state.primary is not None:
             groups.release(state.name, [node.name])
 
 
 def _check_does_without(group: GroupState, node: str) -> None:
-    """Raise OperationalError (55006) unless it is known that another node has what a group keeps."""
+    """Raise OperationalError (55006) unless another node is known to have the group's data."""
     if group.primary is None:
         raise OperationalError(
             f'node "{node}" may be needed to elect a primary for group {group.name}, which has none',
@@ -189,7 +192,7 @@ def _check_does_without(group: GroupState, node: str) -> None:
 
 
 def _strategy(text: str) -> str:
-    """A recovery strategy as it is kept."""
+    """Return the canonical form of a recovery strategy."""
     word, _, rest = text.strip().lower().partition(" ")
     if word in ("immediate", "manual") and not rest:
         return word

@@ -1,18 +1,17 @@
-"""Grammars of commands: the notation that help shows is what statements are read by.
+"""This module parses admin commands with the same notation that HELP shows.
 
-    KILL SESSION 'session'                      words in capitals stand as they are; a name in quotes is a string
+    KILL SESSION 'session'                          capitals are keywords; a quoted name is a string
     SHOW SHARD OF table FOR VALUES (value [, …])    a name is an identifier; `value [, …]` are expressions
-    PUBLICATION name [, …]                      outside parentheses, a list has identifiers
-    SHUTDOWN [WAIT_FOR_CLIENTS]                 what may be left out
-    LOCK RESOURCE 'name' [NOWAIT | TIMEOUT 'time']  alternatives
-    SHOW COMMITS [LIMIT n]                      `n` is a whole number
-    HELP [word …]                               `…` behind a name: all words that follow
-    SET CLUSTER name = value                    a name behind `=`: a string, a number or a word
-    CREATE ALERT name WHEN condition [FOR …]    a name behind `WHEN`: an expression, up to a word that may follow
+    PUBLICATION name [, …]                          outside parentheses, a list has identifiers
+    SHUTDOWN [WAIT_FOR_CLIENTS]                     brackets mark optional parts
+    LOCK RESOURCE 'name' [NOWAIT | TIMEOUT 'time']  a bar separates alternatives
+    SHOW COMMITS [LIMIT n]                          `n` is an integer
+    HELP [word …]                                   `…` after a name takes all remaining words
+    SET CLUSTER name = value                        a name after `=` is a string, a number or a word
+    CREATE ALERT name WHEN condition [FOR …]        a name after `WHEN` is an expression, up to the next keyword
 
-Promises: what a statement has else is a ProgrammingError (42601) at its place, with the grammar as the hint.
-Leaves to others: commands whose rest is a query or has a parser of its own; only `next_words` of theirs
-is used.
+A mismatch raises ProgrammingError (42601) at its position, with the grammar as the hint. Commands that end in a query
+or have their own parser use only `next_words`.
 """
 
 from __future__ import annotations
@@ -30,15 +29,16 @@ _TOKEN = re.compile(r"'\w+'|\w+ \[, …\]|[a-z]\w* …|\w+|[^\w\s]")
 
 @dataclass(frozen=True, slots=True)
 class _Word:
-    """A word or symbol that stands as it is."""
+    """This node matches a literal keyword or symbol."""
 
     text: str
 
 
 @dataclass(frozen=True, slots=True)
 class _Argument:
-    """A value to be filled in. kind: `string`, `name`, `number`, `value`, `values`, `identifiers`,
-    `expression` or `words`.
+    """This node matches an argument.
+
+    `kind` is `string`, `name`, `number`, `value`, `values`, `identifiers`, `expression` or `words`.
     """
 
     name: str
@@ -47,7 +47,7 @@ class _Argument:
 
 @dataclass(frozen=True, slots=True)
 class _Choice:
-    """One of these sequences; with an empty one among them, none."""
+    """This node matches one of several sequences. An empty sequence makes it optional."""
 
     options: tuple[tuple[_Node, ...], ...]
 
@@ -57,12 +57,13 @@ _Node = _Word | _Argument | _Choice
 
 @dataclass(frozen=True, slots=True)
 class Arguments:
-    """What a statement has filled in, by the names of the grammar.
+    """These are the parsed arguments of a statement, keyed by their names in the grammar.
 
-    strings: of `'name'`, `= name` and `WHEN name`. names: of `name`, the parts of a qualified one. values: of
-    `name [, …]`, texts of expressions, or identifiers as PostgreSQL folds them.
-    words: those that stand there, with the words of `name …`.
-    starts: where each expression begins in the statement. numbers: of `n`.
+    - `strings` holds `'name'`, `= name` and `WHEN name`, and `numbers` holds `n`.
+    - `names` holds the parts of each qualified `name`.
+    - `values` holds `name [, …]`, as expression texts or as identifiers folded the way PostgreSQL does.
+    - `words` lists the matched keywords and the words of `name …`.
+    - `starts` holds the offset of each expression in the statement.
     """
 
     strings: dict[str, str] = field(default_factory=dict)
@@ -74,7 +75,7 @@ class Arguments:
 
 
 class Grammar:
-    """A grammar, from its notation."""
+    """A `Grammar` parses statements according to a command's notation."""
 
     def __init__(self, notation: str) -> None:
         self.notation = notation
@@ -82,7 +83,7 @@ class Grammar:
 
     @property
     def name(self) -> str:
-        """The words that it begins with."""
+        """Return the grammar's leading keywords."""
         words: list[str] = []
         for node in self._nodes:
             if not isinstance(node, _Word) or not node.text.isidentifier():
@@ -91,7 +92,7 @@ class Grammar:
         return " ".join(words)
 
     def parse(self, text: str) -> Arguments:
-        """What a statement has filled in. Raises ProgrammingError."""
+        """Parse a statement into its arguments. Raises ProgrammingError."""
         words = Words(text, self.notation)
         found = Arguments()
         _match(self._nodes, words, found, text)
@@ -99,17 +100,17 @@ class Grammar:
         return found
 
     def next_words(self, lexemes: Sequence[Lexeme]) -> set[str]:
-        """The words of the grammar that may stand behind these; none if these do not fit."""
+        """Return the keywords that may follow the lexemes, or an empty set if the lexemes do not match."""
         return _next(self._nodes, [*lexemes], 0)[1]
 
 
 _DEPTHS = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
 _BEHIND = {"=": "value", "WHEN": "expression"}
-"""What a name stands for behind these."""
+"""This maps a token to the kind of argument that follows it."""
 
 
 def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], list[str]]:
-    """The nodes up to `closing`, and the tokens behind it."""
+    """Parse notation up to `closing`, and return the nodes and the remaining tokens."""
     options: list[tuple[_Node, ...]] = []
     nodes: list[_Node] = []
     while tokens and tokens[0] != closing:
@@ -142,7 +143,7 @@ def _node(token: str, before: str) -> _Node:
 
 
 def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) -> None:
-    """Step over what these nodes stand for. Raises ProgrammingError."""
+    """Consume the input that matches `nodes`, and collect its arguments in `found`. Raises ProgrammingError."""
     for index, node in enumerate(nodes):
         match node:
             case _Word(word):
@@ -172,14 +173,14 @@ def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) ->
 
 
 def _number(words: Words) -> int:
-    """Step over a whole number. Raises ProgrammingError."""
+    """Consume an integer. Raises ProgrammingError."""
     if words.next is None or re.fullmatch(r"[0-9]{1,18}", words.next.text) is None:
         raise words.error()
     return int(words.value())
 
 
 def _identifiers(words: Words) -> tuple[str, ...]:
-    """Step over a list of them. Raises ProgrammingError."""
+    """Consume a comma-separated list of identifiers. Raises ProgrammingError."""
     found: list[str] = []
     while not found or words.take(","):
         is_quoted = words.next is not None and words.next.kind is Kind.QUOTED
@@ -188,7 +189,7 @@ def _identifiers(words: Words) -> tuple[str, ...]:
 
 
 def _chosen(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, ...]:
-    """The option that begins as the statement goes on. Raises ProgrammingError if there is none."""
+    """Return the alternative that matches the next lexeme. Raises ProgrammingError if there is none."""
     for option in options:
         if not option or _begins(option[0], words.next):
             return option
@@ -196,7 +197,7 @@ def _chosen(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, 
 
 
 def _begins(node: _Node, lexeme: Lexeme | None) -> bool:
-    """Whether a lexeme can be the first of what a node stands for."""
+    """Return whether a match of the node can begin with this lexeme."""
     if lexeme is None:
         return False
     match node:
@@ -210,7 +211,7 @@ def _begins(node: _Node, lexeme: Lexeme | None) -> bool:
 
 
 def _first_words(nodes: Sequence[_Node]) -> set[str]:
-    """The words that these nodes can begin with, or what stands there if the first are left out."""
+    """Return the keywords that a match of `nodes` can begin with, allowing for omitted optional parts."""
     found: set[str] = set()
     for node in nodes:
         if isinstance(node, _Word):
@@ -224,7 +225,7 @@ def _first_words(nodes: Sequence[_Node]) -> set[str]:
 
 
 def _end_of_expression(lexemes: Sequence[Lexeme], at: int, closing: set[str]) -> int:
-    """Where the first of these words stands behind `at` that is in no parentheses; else the end."""
+    """Return the index of the first `closing` word from `at` that is outside brackets, or else the end."""
     depth = 0
     while at < len(lexemes) and not (depth == 0 and lexemes[at].upper in closing):
         symbol = lexemes[at].text if lexemes[at].kind is Kind.SYMBOL else ""
@@ -236,7 +237,7 @@ def _end_of_expression(lexemes: Sequence[Lexeme], at: int, closing: set[str]) ->
 
 
 def _expression(words: Words, closing: set[str], text: str) -> str:
-    """The expression up to one of these words, as its text. Raises ProgrammingError."""
+    """Consume an expression up to a `closing` word, and return its text. Raises ProgrammingError."""
     start, end = words.index, _end_of_expression(words.lexemes, words.index, closing)
     words.index = end
     if start == end:
@@ -245,7 +246,7 @@ def _expression(words: Words, closing: set[str], text: str) -> str:
 
 
 def _values(words: Words, text: str) -> tuple[str, ...]:
-    """The expressions up to the parenthesis that closes them, each as its text. Raises ProgrammingError."""
+    """Consume expressions up to the closing parenthesis, and return their texts. Raises ProgrammingError."""
     found: list[str] = []
     depth = 0
     start = None
@@ -266,7 +267,10 @@ def _values(words: Words, text: str) -> tuple[str, ...]:
 
 
 def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int | None, set[str]]:
-    """Where the lexemes go on behind these nodes (None: they do not fit, or end within), and what may come next."""
+    """Return the index after a match of `nodes`, and the keywords that may come next.
+
+    The index is None if the lexemes do not match, or end within the nodes.
+    """
     words: set[str] = set()
     for index, node in enumerate(nodes):
         if isinstance(node, _Argument) and node.kind == "expression" and at < len(lexemes):

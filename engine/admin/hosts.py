@@ -1,4 +1,4 @@
-"""What the parts need of a session: those above this layer have it."""
+"""This module declares the session interface that the admin API needs. Higher layers implement it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 
 class OpenSession(Protocol):
-    """A session."""
+    """This is the part of a session that the admin API uses."""
 
     @property
     def name(self) -> str:
-        """Unique among the sessions of the database."""
+        """Return the session's name, which is unique within the database."""
         ...
 
     def execute(self, sql: str, parameters: Parameters = None) -> Result:
@@ -30,16 +30,16 @@ class OpenSession(Protocol):
         ...
 
     def take_notices(self) -> list[Notice]:
-        """What there is to tell about its statements since the last call."""
+        """Return and clear the notices that have accumulated since the last call."""
         ...
 
     def close(self) -> None:
-        """End it."""
+        """Close the session."""
         ...
 
 
 Open = Callable[[], OpenSession]
-"""Opens a session."""
+"""This function opens a new session."""
 
 
 def execute_alone(open_session: Open, sql: str, parameters: Parameters = None) -> Result:

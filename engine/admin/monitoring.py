@@ -1,4 +1,4 @@
-"""`db.monitoring`: who is connected, what they do, how the database and its server are."""
+"""`db.monitoring` reports on sessions, their activity, and the health of the database and its server."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ from .system_tables.statements import statement_row
 
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
-    """The row of `duckraft.state`.
+    """This is the row of `duckraft.state`.
 
-    state: `running`, `paused` or `stopping`. mode: `embedded` or `served`. started_at, uptime_s: of the server; None
-    without one. sessions, clients: that are open; clients are those of a server. running: sessions that run a
-    statement. transactions: that are open. catalog_version: grows with each change of definitions.
+    `state` is `running`, `paused` or `stopping`, and `mode` is `embedded` or `served`. `started_at` and `uptime_s`
+    describe the server, and are None without one. `sessions`, `clients` (of the server) and `transactions` count those
+    that are open, and `running` the sessions that are running a statement. `catalog_version` increases with each schema
+    change.
     """
 
     state: str
@@ -35,10 +36,10 @@ class DatabaseState:
 
 @dataclass(frozen=True, slots=True)
 class StatementInfo:
-    """A row of `duckraft.statements`: what all statements have cost that differ in values only.
+    """This is a row of `duckraft.statements`: the statistics of statements that differ only in their values.
 
-    p50_ms, p95_ms, p99_ms: so many of a hundred calls took no longer. shards: that a call needs, on average.
-    cache_hit_ratio: the part of the calls that needed no planning.
+    `p50_ms`, `p95_ms` and `p99_ms` are latency percentiles. `shards` is the mean number of shards per call, and
+    `cache_hit_ratio` the fraction of calls that needed no planning.
     """
 
     statement: str
@@ -62,37 +63,37 @@ class StatementInfo:
 
 
 class Monitoring(Alerting):
-    """What goes on in a database, and what is wrong with it. Safe for threads."""
+    """This thread-safe API reports a database's activity, statistics and alerts."""
 
     def statements(self, window: Literal["minute", "hour", "day"] | None = None) -> list[StatementInfo]:
-        """What statements cost, those first that took the most time. window: the last minute, hour or day only."""
+        """Return statement statistics by descending total time, optionally for the last minute, hour or day only."""
         figures = self._gateway.monitor.statements(window or "")
         rows = [StatementInfo(*statement_row(one)) for one in figures]
         return sorted(rows, key=lambda one: one.total_ms, reverse=True)
 
     def reset_statements(self) -> None:
-        """Let `statements` begin anew; what Prometheus reads goes on."""
+        """Reset the statistics of `statements`. Prometheus metrics are unaffected."""
         self._gateway.monitor.reset_statements()
 
     def slow_queries(self) -> list[SlowQuery]:
-        """The last statements that took longer than `slow_query_threshold`, the oldest first."""
+        """Return the recent statements that exceeded `slow_query_threshold`, oldest first."""
         return self._gateway.monitor.slow_queries.entries()
 
     def metrics(self) -> str:
-        """What is measured, as Prometheus reads it; at most a second old."""
+        """Return the metrics in Prometheus format. They are at most a second old."""
         return self._gateway.monitor.exposition().decode()
 
     def state(self) -> DatabaseState:
-        """How the database is, in short."""
+        """Return a summary of the database's state."""
         (row,) = LISTS["state"].contents(self._gateway)
         return DatabaseState(*row)
 
     def listeners(self) -> list[Listener]:
-        """Where clients connect, and what they have done; empty where no server runs."""
+        """Return the server's listeners and their statistics, or an empty list without a server."""
         server = self._gateway.server
         return [] if server is None else list(server.listeners())
 
     def pools(self) -> list[Pool]:
-        """The threads of the server; empty where none runs."""
+        """Return the server's thread pools, or an empty list without a server."""
         server = self._gateway.server
         return [] if server is None else list(server.pools())

@@ -1,4 +1,4 @@
-"""`db.queries`: where a statement goes, how it is run, and running it."""
+"""`db.queries` routes, explains and runs statements."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """A row of EXPLAIN ROUTE: a shard of a table that a statement can touch. holds: its rows. reason: why this one."""
+    """This is a row of EXPLAIN ROUTE: a shard of a table that a statement can touch.
+
+    `holds` describes the shard's rows, and `reason` says why it was selected.
+    """
 
     table: str
     shard: int
@@ -25,7 +28,7 @@ class Route:
 
 
 class Queries:
-    """Statements. open_session: opens a session for one."""
+    """This API runs each statement in a new session from `open_session`."""
 
     def __init__(self, open_session: Open) -> None:
         self._open = open_session
@@ -35,11 +38,11 @@ class Queries:
         return execute_alone(self._open, sql, parameters)
 
     def route(self, sql: str, parameters: Parameters = None) -> list[Route]:
-        """The shards that a query or a change can touch, without running it. Raises errors.Error."""
+        """Return the shards that a query or write can touch, without running it. Raises errors.Error."""
         return [Route(*row) for row in self.run(f"EXPLAIN ROUTE {sql}", parameters).fetchall()]
 
     def explain(self, sql: str, parameters: Parameters = None, *, analyze: bool = False) -> dict[str, Any]:
-        """What EXPLAIN (FORMAT json) says, as values. analyze: run it, and tell what it cost. Raises errors.Error."""
+        """Return the parsed output of EXPLAIN (FORMAT json). `analyze` also runs the statement. Raises errors.Error."""
         options = "ANALYZE, FORMAT json" if analyze else "FORMAT json"
         (row,) = self.run(f"EXPLAIN ({options}) {sql}", parameters).fetchall()
         import json
@@ -48,7 +51,7 @@ class Queries:
         return found
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
-        """The plan of a query, with its tier, routes and fragments. Raises errors.Error."""
+        """Return the plan of a query, with its tier, routes and fragments. Raises errors.Error."""
         session = self._open()
         try:
             return session.plan(sql, parameters)

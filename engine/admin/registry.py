@@ -1,9 +1,10 @@
-"""The registry of admin commands: from it statements are recognised, `HELP`, completion and the reference are made.
+"""This is the registry of admin commands, from which parsing, `HELP`, completion and the reference are derived.
 
-Promises: every command has a grammar, help, and an example that works; a statement means the command whose name is the
-longest that it begins with.
-Leaves to others: which words there are before the registry is loaded (`parser/classify.py`, as a test sees to),
-checking rights (`access`).
+Every command has a grammar, a help text and a working example. A statement matches the command whose name is its
+longest prefix.
+
+`parser/classify.py` recognizes the keywords without loading the registry, and a test keeps the two in sync. Privileges
+are checked elsewhere.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _HELP_COLUMNS = tuple(
 
 
 def _help(call: Call) -> Result:
-    """The registry itself as rows."""
+    """Run HELP, which returns a row for each matching command."""
     words = call.arguments.words
     found = commands_named(words[words.index("HELP") + 1 :])
     rows = [
@@ -92,7 +93,7 @@ COMMANDS: tuple[Command, ...] = (
     *access.COMMANDS,
     *elsewhere.COMMANDS,
 )
-"""Every command, in the order in which HELP lists them."""
+"""HELP lists the commands in this order."""
 
 _DUCKDB_WORDS = frozenset(
     {
@@ -100,16 +101,16 @@ _DUCKDB_WORDS = frozenset(
         *("CALL", "CREATE", "DROP", "ALTER"),
     }
 )
-"""First words of statements that are DuckDB's, whatever else is wrong with them."""
+"""A statement that starts with one of these words is never treated as a misspelled admin command."""
 
 _NEAR = 0.8
-"""How much of a name must be right to be taken for it: `SELCT` is not near `SET`."""
+"""A command is suggested only at this similarity or above, so that `SELCT` does not suggest `SET`."""
 
 BY_NAME: dict[tuple[str, ...], Command] = {command.words: command for command in COMMANDS}
 
 
 def command_of(sql: str) -> Command | None:
-    """The command that a statement means; None if it is no admin command."""
+    """Return the admin command that a statement invokes, or None."""
     words = tuple(lexeme.upper for lexeme in leading(sql, 6))
     if words[1:3] == ("OR", "REPLACE"):
         words = (words[0], *words[3:])
@@ -118,7 +119,7 @@ def command_of(sql: str) -> Command | None:
 
 
 def columns_of(sql: str) -> tuple[Column, ...]:
-    """The columns of the rows that a statement of the kind ADMIN gives; none for most."""
+    """Return the result columns of an ADMIN statement. Most have none."""
     if classify(sql).object_kind == "TASK":
         return resharding.COLUMNS
     command = command_of(sql)
@@ -126,7 +127,10 @@ def columns_of(sql: str) -> tuple[Column, ...]:
 
 
 def commands_named(words: Sequence[str]) -> list[Command]:
-    """The commands whose names begin with these words (in capitals), or have them. Raises ProgrammingError for none."""
+    """Return the commands whose names start with, or else contain, these uppercase words.
+
+    Raises ProgrammingError if there are none.
+    """
     length = len(words)
     found = [one for one in COMMANDS if one.words[:length] == tuple(words)]
     found = found or [one for one in COMMANDS if set(words) <= set(one.words)]
@@ -140,17 +144,17 @@ def commands_named(words: Sequence[str]) -> list[Command]:
 
 
 def continuations(lexemes: Sequence[Lexeme]) -> list[str]:
-    """The words with which admin commands may go on behind the beginning of a statement, in order."""
+    """Return the sorted keywords that can continue the beginning of an admin command."""
     return sorted({word for one in COMMANDS for word in one.grammar.next_words(lexemes)})
 
 
 def system_tables() -> list[str]:
-    """The names of the system tables, with their schema."""
+    """Return the schema-qualified names of the system tables."""
     return [f"duckraft.{name}" for name in show.RIGHTS]
 
 
 def incomplete(sql: str) -> ProgrammingError:
-    """What is wrong with a statement whose first word is that of admin commands, and that is none of them."""
+    """Return the syntax error for a statement that starts like an admin command but matches none."""
     words = Words(sql, "")
     first = words.name().upper()
     begun = [one for one in COMMANDS if one.words[0] == first]
@@ -160,7 +164,7 @@ def incomplete(sql: str) -> ProgrammingError:
 
 
 def unknown(sql: str) -> ProgrammingError | None:
-    """What is wrong with a statement that DuckDB does not know, where it is nearly an admin command; else None."""
+    """Return an error with a suggestion if a statement resembles an admin command, or else None."""
     lexemes = leading(sql, 4)
     words = [lexeme.upper for lexeme in lexemes if lexeme.upper]
     if not words or words[0] in _DUCKDB_WORDS or command_of(sql) is not None:
@@ -174,8 +178,8 @@ def unknown(sql: str) -> ProgrammingError | None:
 
 
 def _suggestion(words: Sequence[str]) -> str | None:
-    """The command that may have been meant."""
-    # With `SHOW ` before both of them, names would be near that have nothing else in common.
+    """Return a hint that names the most similar command, or None."""
+    # A shared `SHOW ` prefix would make unrelated names look similar.
     shared = "SHOW " if words[0] == "SHOW" else ""
     names = [
         " ".join(one.words).removeprefix(shared) for one in COMMANDS if shared == "" or one.words[0] == "SHOW"

@@ -1,8 +1,8 @@
-"""Whether replicas hold what their primary does: those of this database, and those of its groups of nodes.
+"""This module compares replicas with their primary, for the database and for its replication groups.
 
-Promises: a check compares what the nodes held at one position of a log, while changes go on. Each group has a log and
-a primary of its own, and checks itself, all at the same time. One without a primary keeps no other from it.
-Leaves to others: the checksums (`measurements/checksums.py`).
+A check compares the nodes' data at one log position, while writes continue. Each group has its own log and primary, so
+the groups check themselves in parallel, and a group without a primary blocks no other. `measurements/checksums.py`
+computes the checksums.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _DIFFERENCE = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """What a shard of a replica has of a table, and what the primary has; None for a table that is not there."""
+    """This holds a replica's and the primary's checksum of a table on one shard. None means a missing table."""
 
     part: TablePart
     found: Checksum | None
@@ -49,7 +49,7 @@ class Difference:
 
     @classmethod
     def read(cls, text: str) -> Difference:
-        """The one that is told by this text, as a group does."""
+        """Parse the text form in which a group reports a difference."""
         told = _DIFFERENCE.fullmatch(text)
         if told is None:
             raise InternalError(f"could not parse a replica difference reported by a group: {text}")
@@ -64,10 +64,10 @@ class Difference:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaCheck:
-    """A replica compared with the primary. position: of the log, at which both were looked at.
+    """This is the result of comparing a replica with the primary at the log position `position`.
 
-    tables, rows: what the replica had. differences: by table and shard; None if the node was not there to be asked, or
-    its group had no primary. group: whose replica it is; None for that of the database, which every node has.
+    `tables` and `rows` are the replica's counts. `differences` is sorted by table and shard, or None if the node was
+    unreachable or its group had no primary. `group` is None for the database's own replica, which every node has.
     """
 
     node: str
@@ -79,16 +79,16 @@ class ReplicaCheck:
 
     @property
     def result(self) -> str:
-        """`same`, `different` or `absent`."""
+        """Return `same`, `different` or `absent`."""
         if self.differences is None:
             return "absent"
         return "different" if self.differences else "same"
 
 
 def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> list[ReplicaCheck]:
-    """The replicas of what all nodes have, by node. Raises OperationalError (57P03) without a primary.
+    """Check each node's replica of the database. Raises OperationalError (57P03) without a primary.
 
-    is_group: the database is that of a group, whose table of decisions is compared, but not counted.
+    With `is_group`, the database is a replication group, whose commit decision table is compared but not counted.
     """
     found = {one.node: one for one in cluster.checksums(timeout_s)}
     nodes = cluster.nodes()
@@ -108,7 +108,7 @@ def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> lis
 
 
 def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
-    """The replicas of all groups, by group and node. Raises errors.Error, which names the group that has failed."""
+    """Check the replicas of all groups. Raises errors.Error, which names the group that failed."""
     states = groups.states()
     led = [state.name for state in states if state.primary is not None]
     answers = answers_of(groups, led, "CHECK REPLICAS", timeout_s)
@@ -116,7 +116,7 @@ def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
 
 
 def _of_group(state: GroupState, answer: Sequence[Row] | Error | None) -> list[ReplicaCheck]:
-    """answer: to CHECK REPLICAS there; None if it has no primary that could be asked."""
+    """Convert a group's answer to CHECK REPLICAS into results. `answer` is None if the group has no primary."""
     if answer is None:
         return [ReplicaCheck(node, 0, 0, 0, None, state.name) for node in sorted(state.nodes)]
     if isinstance(answer, Error):

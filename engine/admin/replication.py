@@ -1,7 +1,7 @@
-"""`db.replication`: how far the replicas are, when commits are acknowledged, whether all hold the same; groups.
+"""`db.replication` manages replicas, the replication mode and replication groups.
 
-Leaves to others: replicating (`replication`), comparing replicas (`replica_checks.py`), which node is the primary
-(`failover.py`).
+The `replication` package does the replicating, `replica_checks.py` compares replicas, and `failover.py` switches the
+primary.
 """
 
 from __future__ import annotations
@@ -29,33 +29,32 @@ if TYPE_CHECKING:
 __all__ = ["Difference", "ReplicaCheck", "Replication"]
 
 TIMEOUT_S = 3600.0
-"""How long checking and copying a database may take unless the caller says otherwise."""
+"""This is the default timeout for checking or copying a database."""
 GROUP_TIMEOUT_S = 60.0
-"""How long the nodes of a new group may take to start."""
+"""The nodes of a new group may take this long to start."""
 _GROUP_NAME_MAX = 63
 _LOOK_S = 0.05
 
 
 class Replication:
-    """The replicas of a cluster's nodes. Safe for threads. Methods raise OperationalError (55000) without a cluster."""
+    """This thread-safe API manages replicas. Methods raise OperationalError (55000) without a cluster."""
 
     def __init__(self, gateway: Gateway, execute: Callable[[str, Parameters], Result]) -> None:
-        """execute: runs a statement."""
         self._gateway = gateway
         self._execute = execute
 
     def replicas(self) -> list[ReplicaState]:
-        """The replica of each node, by the node's name, with its lag."""
+        """Return the state and lag of each node's replica, sorted by node name."""
         return list(cluster_of(self._gateway).replicas())
 
     def mode(self) -> str:
-        """When commits are acknowledged: `sync`, `semi sync (k)` or `async`."""
+        """Return the replication mode: `sync`, `semi sync (k)` or `async`."""
         return cluster_of(self._gateway).configuration()["replication_mode"]
 
     def set_mode(self, mode: str, table: Name | None = None) -> None:
-        """Change that, for the commits from now on: for all tables that have no mode of their own, or for this one.
+        """Set the replication mode of future commits, for one table or as the cluster's default.
 
-        mode: for a table also `default`. Raises ProgrammingError: 22023 for no such mode, 42P01 for no such table.
+        For a table, `mode` may also be `default`. Raises ProgrammingError for an unknown mode (22023) or table (42P01).
         """
         cluster = cluster_of(self._gateway)
         if table is None:
@@ -67,19 +66,19 @@ class Replication:
         self._execute(f"ALTER TABLE {quoted_name(table)} SET REPLICATION {written}", None)
 
     def check(self, *, timeout_s: float = TIMEOUT_S) -> list[ReplicaCheck]:
-        """Compare each replica with its primary's: by the node's name, then those of each group. Every row is read.
+        """Compare every replica with its primary, reading all rows. The groups' results follow the database's.
 
-        Raises OperationalError (57P03) if the primary is not there to be compared with.
+        Raises OperationalError (57P03) if the primary is unavailable.
         """
-        groups = self._gateway.groups  # Of the databases of a node, only those of groups have none.
+        groups = self._gateway.groups  # This is None only in a group's own database.
         checks = check_database(cluster_of(self._gateway), timeout_s, is_group=groups is None)
         return checks if groups is None else checks + check_groups(groups, timeout_s)
 
     def repair(self, node: str, *, group: str | None = None, timeout_s: float = TIMEOUT_S) -> None:
-        """Have a node throw its replica away and take a copy of the primary's; return when it follows again.
+        """Replace a node's replica with a copy of the primary's, and wait until it is replicating again.
 
-        group: its replica of this one. Raises ProgrammingError (42704) for no such node or group, OperationalError
-        (55000) for the primary.
+        `group` selects the node's replica of a replication group. Raises ProgrammingError (42704) for an unknown node
+        or group, and OperationalError (55000) for the primary.
         """
         if group is None:
             cluster_of(self._gateway).repair(node, timeout_s)
@@ -100,17 +99,17 @@ class Replication:
         answer_of(groups, state.name, f"REPAIR REPLICA {quote_identifier(member)}", timeout_s)
 
     def groups(self) -> list[GroupState]:
-        """The groups of nodes that keep shards, by name, and who is there."""
+        """Return the replication groups and their live nodes, sorted by name."""
         return list(self._groups().states())
 
     def create_group(
         self, name: str, nodes: Sequence[str], *, timeout_s: float = GROUP_TIMEOUT_S
     ) -> GroupState:
-        """Have some nodes keep shards of their own; return when all have joined the group.
+        """Create a replication group, and wait until all its nodes have joined.
 
-        Raises ProgrammingError: 42710 for a name that a group has, 42602 for what is no name, 42704 for no such node,
-        22023 for none or one that is named twice; OperationalError: 55000 for a node that is not there, 57P03 if the
-        group, which stays, is not complete in time.
+        Raises ProgrammingError for a duplicate name (42710), an invalid name (42602), an unknown node (42704), or an
+        empty or repetitive node list (22023). Raises OperationalError for an unreachable node (55000), or if the group
+        is not complete in time (57P03), in which case it still exists.
         """
         groups, cluster = self._groups(), cluster_of(self._gateway)
         if not 0 < len(name) <= _GROUP_NAME_MAX or not name.isprintable():
@@ -123,11 +122,11 @@ class Replication:
         return _complete(groups, name, nodes, timeout_s)
 
     def place_group(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> GroupState:
-        """Have other nodes keep a group. Those that are new have a copy of it before any leaves.
+        """Move a group to the given nodes. New nodes get a copy before any old node leaves.
 
-        Raises ProgrammingError: 42704 for no such group or node, 22023 for none or one that is named twice;
-        OperationalError: 55000 for a new node that is not there, or if most of those that stay are not; 57P03 if one
-        has no copy in time: then all stay.
+        Raises ProgrammingError for an unknown group or node (42704), or an empty or repetitive node list (22023).
+        Raises OperationalError if a new node or a majority of `nodes` is unreachable (55000), or if a copy does not
+        finish in time (57P03), in which case no node leaves.
         """
         groups, cluster = self._groups(), cluster_of(self._gateway)
         records = GroupRecords(cluster.store)
@@ -144,7 +143,7 @@ class Replication:
                 hint="Start these nodes first, or choose others.",
             )
         records.place(name, list(dict.fromkeys([*group.nodes, *nodes])))
-        # One that is noted already may have no copy yet, if an earlier attempt was interrupted.
+        # A node that is already recorded may still lack a copy, if an earlier attempt was interrupted.
         awaited = [node for node in nodes if node not in group.nodes or (leaving and node in there)]
         _complete(groups, name, awaited, timeout_s)
         groups.release(name, leaving)
@@ -152,11 +151,11 @@ class Replication:
         return _complete(groups, name, (), timeout_s)
 
     def join_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
-        """Have one more node keep a group, unless it does. Raises as `place_group`."""
+        """Add a node to a group, unless it is already a member. Raises like `place_group`."""
         return self.place_group(name, list(dict.fromkeys([*self._keepers(name), node])), timeout_s=timeout_s)
 
     def leave_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
-        """Have a node keep a group no longer. Raises as `place_group`: 42704 also for one that does not keep it."""
+        """Remove a node from a group. Raises like `place_group`, and 42704 if the node is not a member."""
         if node not in self._state_of(name).nodes:
             raise _not_in_group(node, name)
         return self.place_group(
@@ -164,21 +163,21 @@ class Replication:
         )
 
     def _keepers(self, name: str) -> list[str]:
-        """The nodes of a group, without those that were removed from the cluster."""
+        """Return the nodes of a group that still belong to the cluster."""
         members = {node.name for node in cluster_of(self._gateway).nodes()}
         return [node for node in self._state_of(name).nodes if node in members]
 
     def _state_of(self, name: str) -> GroupState:
-        """Raises ProgrammingError (42704)."""
+        """Return the state of a group. Raises ProgrammingError (42704)."""
         state = next((one for one in self.groups() if one.name.lower() == name.lower()), None)
         if state is None:
             raise no_such_group(name)
         return state
 
     def drop_group(self, name: str) -> None:
-        """End a group, with all that it has.
+        """Drop a group and its data.
 
-        Raises ProgrammingError (42704) for no such group, OperationalError (55006) while tables have shards there.
+        Raises ProgrammingError (42704) for an unknown group, OperationalError (55006) while tables have shards there.
         """
         self._groups()
         if used := tables_in(self._gateway.catalog, name):
@@ -190,7 +189,7 @@ class Replication:
         GroupRecords(cluster_of(self._gateway).store).drop(name)
 
     def _groups(self) -> Groups:
-        """Raises OperationalError (55000) without a cluster whose nodes can run groups."""
+        """Return the group service. Raises OperationalError (55000) outside a cluster or inside a group."""
         cluster_of(self._gateway)
         if self._gateway.groups is None:
             raise OperationalError("replication groups cannot be nested", sqlstate="55000")
@@ -198,7 +197,7 @@ class Replication:
 
 
 def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float) -> GroupState:
-    """How a group is once it has a primary, and these nodes are there. Raises OperationalError (57P03)."""
+    """Wait until a group has a primary and `nodes` are up, and return its state. Raises OperationalError (57P03)."""
     for _ in attempts(timeout_s, _LOOK_S):
         state = next((one for one in groups.states() if one.name.lower() == name.lower()), None)
         missing = nodes if state is None else [node for node in nodes if node not in state.present]
@@ -220,7 +219,7 @@ def _not_in_group(node: str, group: str) -> ProgrammingError:
 
 
 def _check_nodes(named: Sequence[str], present: Mapping[str, bool]) -> None:
-    """Raise errors.Error if a group cannot be made of these. present: whether each node of the cluster is there."""
+    """Raise errors.Error unless the nodes can form a group. `present` says whether each cluster node is up."""
     known = f"Available nodes: {', '.join(present)}."
     if not named:
         raise ProgrammingError(

@@ -1,9 +1,8 @@
-"""Rolling restarts, which are also how a cluster is upgraded: each node runs whatever is installed when it restarts.
+"""This module performs rolling restarts, which also upgrade a cluster: each node restarts into the installed version.
 
-Promises: a node is restarted only when every replica of the metadata group and of each replication group has just
-answered a strong read, so no group lacks more than one replica. One rolling restart runs at a time. It leaves no state
-behind, so after an error it can simply be run again.
-Leaves to others: handing over and stopping (`duckraft.proxy.node.process`).
+A node is restarted only when every replica of the metadata group and of each replication group has just answered a
+strong read, so no group lacks more than one replica. One rolling restart runs at a time. It leaves no state, so it can
+simply be rerun after an error. `duckraft.proxy.node.process` hands over leadership and stops the node.
 """
 
 from __future__ import annotations
@@ -29,15 +28,15 @@ _KEY = b"restarting"
 _LEASE_S = 30.0
 _READ = "SELECT count(*) FROM system.main.range(1)"
 _READY_S = 15.0
-"""How long replicas may take to answer before the first restart."""
+"""Replicas may take this long to answer before the first restart."""
 _CONNECT_S = 2.0
 _LOOK_S = 0.2
 
 
 def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: float) -> list[str]:
-    """Restart these nodes, or for None all, one by one; in which order. Raises errors.Error.
+    """Restart the named nodes, or all for None, one by one, and return the order. Raises errors.Error.
 
-    This node is last, and restarts when the call has returned. timeout_s: for each node to come back and catch up.
+    This node is last, and restarts after the call returns. Each node has `timeout_s` to come back and catch up.
     """
     cluster = cluster_of(gateway)
     primaries = {node.name for node in cluster.nodes() if node.is_primary}
@@ -98,6 +97,7 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
 
 
 def _read(open_reader: Callable[[], PrimarySession]) -> Error | None:
+    """Run a test read on a replica, and return its error, or None on success."""
     try:
         with closing(open_reader()) as session:
             session.execute(_READ).close()

@@ -1,7 +1,7 @@
-"""`db.sharding`: tables and their shards.
+"""`db.sharding` creates and inspects tables and their shards.
 
-Promises: what it tells is what `duckraft.tables` and `duckraft.shards` show.
-Leaves to others: making tables (`commands/ddl`), strategies (`sharding`).
+Its results match `duckraft.tables` and `duckraft.shards`. `commands/ddl` executes the DDL, and the `sharding` package
+implements the strategies.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from .system_tables.grouped import groups_of, holds, places_of, shard_rows_over_
 from .system_tables.shards import shard_rows, table_rows
 
 Name = str | tuple[str, ...]
-"""A table: as SQL writes its name (`orders`, `sales."Old Orders"`), or the parts of its name."""
+"""A table name is SQL text (`orders`, `sales."Old Orders"`) or a tuple of its parts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where a shard of a table is.
+    """A `Placement` says where a shard of a table is stored.
 
-    shard: among the table's shards, from 0. holds: which rows, for people. database_shard: the database's shard that
-    has it; None for a reference table. file: relative to the data directory; None in memory. node: of a shard that is
-    a group of nodes, its name and all of them.
+    `shard` is the 0-based index among the table's shards, and `holds` a readable description of its rows.
+    `database_shard` is the database shard that stores it, or None for a reference table. `file` is relative to the data
+    directory, or None in memory. If the shard is a replication group, `node` names the group and all its nodes.
     """
 
     table_schema: str
@@ -46,9 +46,10 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class ShardInfo(Placement):
-    """A row of `duckraft.shards`. file_bytes: of the file, which all tables share. bytes: an estimate, uncompressed.
+    """This is a row of `duckraft.shards`.
 
-    rows and bytes are None for a group that does not tell them.
+    `file_bytes` is the size of the file, which all tables share, and `bytes` the estimated uncompressed size. `rows`
+    and `bytes` are None if a group does not report them.
     """
 
     rows: int | None
@@ -58,11 +59,12 @@ class ShardInfo(Placement):
 
 @dataclass(frozen=True, slots=True)
 class TableInfo:
-    """A table. strategy: its kind, such as `hash`. clause: of CREATE TABLE. colocated_with: names of tables.
+    """This describes a table and its shards.
 
-    columns: in order, with their DuckDB types. version: the catalog version that changed it last. replication: when a
-    cluster acknowledges its changes; empty for what `db.replication.mode()` says. placements: of its shards, in order.
-    rows: None if a group that has some does not tell how many.
+    `strategy` is the kind, such as `hash`, and `clause` the sharding clause of CREATE TABLE. `colocated_with` lists
+    table names. `columns` and `placements` are in order. `version` is the catalog version of the table's last change.
+    `replication` is its replication mode, or empty for that of `db.replication.mode()`. `rows` is None if one of its
+    groups does not report a count.
     """
 
     schema: str
@@ -81,7 +83,7 @@ class TableInfo:
 
 
 class Sharding:
-    """The tables of a database and where their rows live. execute: runs a statement."""
+    """This API manages tables and locates their rows. `execute` runs its statements."""
 
     def __init__(self, gateway: Gateway, execute: Callable[[str, Parameters], Result]) -> None:
         self._gateway = gateway
@@ -97,11 +99,11 @@ class Sharding:
         colocate_with: Name | None = None,
         if_not_exists: bool = False,
     ) -> TableInfo:
-        """Make a table, and return what it became.
+        """Create a table and return its description. Raises errors.Error, as CREATE TABLE does.
 
-        columns: names and what SQL writes behind them, such as `BIGINT` or `VARCHAR NOT NULL`. strategy: None for the
-        default: by a hash of the primary key or, without one, evenly. colocate_with: a table on whose shards equal keys
-        are to be. Raises errors.Error, as CREATE TABLE does.
+        `columns` maps names to SQL definitions, such as `BIGINT` or `VARCHAR NOT NULL`. Without a `strategy`, rows are
+        hashed by the primary key, or distributed evenly if there is none. `colocate_with` names a table whose rows
+        should share a shard with rows of equal key.
         """
         parts = _parts(name)
         written = [f"{quote_identifier(column)} {kind}" for column, kind in columns.items()]
@@ -121,25 +123,25 @@ class Sharding:
         self._execute(f"DROP TABLE {'IF EXISTS ' if if_exists else ''}{quoted_name(name)}", None)
 
     def tables(self) -> list[TableInfo]:
-        """All tables, by schema and name; their rows are counted."""
+        """Return all tables, sorted by schema and name. This counts their rows."""
         return self._described(self._all())
 
     def table(self, name: Name) -> TableInfo:
-        """One table; its rows are counted. Raises ProgrammingError (42P01) if there is none of this name."""
+        """Describe a table and count its rows. Raises ProgrammingError (42P01) if it does not exist."""
         return self._described([self._find(name)])[0]
 
     def shards(self, name: Name | None = None) -> list[ShardInfo]:
-        """The shards of a table, or of all; their rows are counted. Raises ProgrammingError (42P01)."""
+        """Return the shards of one or all tables, and count their rows. Raises ProgrammingError (42P01)."""
         return [
             ShardInfo(*row) for row in self._shard_rows(self._all() if name is None else [self._find(name)])
         ]
 
     def shard_for(self, name: Name, key: Any) -> Placement:
-        """Where a row with this shard key lives, or would live.
+        """Return the shard on which a row with this shard key is or would be stored.
 
-        key: the value; of a key of several columns, a sequence of them in order. It is cast to the column's type.
-        Raises ProgrammingError (42P01: no such table; 42P17: another number of values), NoShardError if no shard takes
-        it, NotSupportedError for a table whose rows are dealt evenly.
+        `key` is a value, or a sequence for a composite key, and is cast to the column types. Raises ProgrammingError
+        for an unknown table (42P01) or the wrong number of values (42P17), NoShardError if no shard accepts the key,
+        and NotSupportedError for an evenly distributed table.
         """
         values = list(key) if isinstance(key, (list, tuple)) else [key]
         return self.shard_for_expressions(name, ["?"] * len(values), values)
@@ -147,7 +149,7 @@ class Sharding:
     def shard_for_expressions(
         self, name: Name, expressions: Sequence[str], parameters: Parameters = None
     ) -> Placement:
-        """The same for texts of SQL expressions, which are worked out first."""
+        """Evaluate SQL expressions as a shard key, and return its shard like `shard_for`."""
         found = self._find(name)
         table = found.table if isinstance(found, GroupedTable) else found
         kinds = [column.type for column in table.strategy.key]
@@ -212,7 +214,7 @@ class Sharding:
         return found
 
     def _shard_rows(self, tables: Sequence[Table | GroupedTable]) -> list[Row]:
-        """The rows of `duckraft.shards` about these tables."""
+        """Return the rows of `duckraft.shards` for these tables."""
         here = [one for one in tables if isinstance(one, Table)]
         with self._gateway.asking() as connection:
             rows = shard_rows(self._gateway, connection, here)
@@ -236,7 +238,7 @@ class Sharding:
 
 
 def _in_group(gateway: Gateway, one: GroupedTable, group: str) -> Placement:
-    """That of a shard which is a group."""
+    """Return the placement of a distributed table's shard in a group."""
     return Placement(
         one.table.schema,
         one.table.name,
@@ -249,7 +251,7 @@ def _in_group(gateway: Gateway, one: GroupedTable, group: str) -> Placement:
 
 
 def _parts(name: Name) -> tuple[str, ...]:
-    """The parts of a name. Raises ProgrammingError (42601) for a text that is no name."""
+    """Split a table name into its parts. Raises ProgrammingError (42601) for an invalid name."""
     if isinstance(name, tuple):
         return name
     lexemes = significant(name)
@@ -260,5 +262,5 @@ def _parts(name: Name) -> tuple[str, ...]:
 
 
 def quoted_name(name: Name) -> str:
-    """The name of a table as a text for SQL, with quotes. Raises ProgrammingError (42601)."""
+    """Return a table name quoted for SQL. Raises ProgrammingError (42601)."""
     return ".".join(map(quote_identifier, _parts(name)))

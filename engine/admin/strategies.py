@@ -1,6 +1,6 @@
-"""Sharding strategies as Python says them: what `db.sharding.create_table()` takes.
+"""These classes specify the sharding strategy for `db.sharding.create_table()`.
 
-Leaves to others: what the clauses mean (`catalog/definition.py`), what they may be (`sharding`).
+They only generate SQL clauses, which `catalog/definition.py` interprets and the `sharding` package validates.
 """
 
 from __future__ import annotations
@@ -12,14 +12,15 @@ from ..lazy import dataclass
 from ..sharding.values import name_list, sql_literal
 
 Key = str | Sequence[str]
-"""The name of a key column, or the names of several."""
+"""A shard key is one column name or a sequence of names."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hash:
-    """Rows are spread by a stable hash of their keys. shards: 1 to 4,096; None for the database's default.
+    """Rows are distributed by a stable hash of their keys.
 
-    nodes: of the cluster; the groups to which they belong keep the rows. None for the cluster's choice.
+    `shards` is 1 to 4,096, or None for the database's default. The rows are stored in the groups of `nodes`; None lets
+    the cluster choose.
     """
 
     key: Key
@@ -27,28 +28,28 @@ class Hash:
     nodes: Sequence[str] | None = None
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         nodes = "" if self.nodes is None else f" ON NODES ({name_list(self.nodes)})"
         return f"SHARD BY HASH ({_columns(self.key)}){_shards(self.shards)}{nodes}"
 
 
 @dataclass(frozen=True, slots=True)
 class ConsistentHash:
-    """The same, so that another number of shards would move few rows. shards: 1 to 1,024; None for the default."""
+    """Rows are hashed so that changing the shard count moves few. `shards` is 1 to 1,024, or None for the default."""
 
     key: Key
     shards: int | None = None
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         return f"SHARD BY CONSISTENT HASH ({_columns(self.key)}){_shards(self.shards)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Range:
-    """Shard i holds the keys from the bound before up to, and without, bound i.
+    """Shard i holds the keys from the previous bound up to, but excluding, bound i.
 
-    bounds: ascending; of a key of several columns, a sequence each. maxvalue: whether one more shard takes the rest.
+    `bounds` must ascend, and each is a sequence for a composite key. With `maxvalue`, one more shard takes the rest.
     """
 
     key: Key
@@ -56,7 +57,7 @@ class Range:
     maxvalue: bool = True
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         parts = [f"VALUES LESS THAN ({_values(self.key, bound)})" for bound in self.bounds]
         listed = ", ".join([*parts, "MAXVALUE"] if self.maxvalue else parts)
         return f"SHARD BY RANGE ({_columns(self.key)}) ({listed})"
@@ -64,14 +65,14 @@ class Range:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """Each shard holds the keys that are listed for it. default: the shard of all others; None: there are none."""
+    """Each shard holds the keys listed for it. Other keys go to the `default` shard, or are rejected without one."""
 
     key: str
     shards: Mapping[int, Sequence[Any]]
     default: int | None = None
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         parts = [
             f"SHARD {number} VALUES ({', '.join(map(sql_literal, values))})"
             for number, values in self.shards.items()
@@ -82,26 +83,26 @@ class Directory:
 
 @dataclass(frozen=True, slots=True)
 class Evenly:
-    """Rows are dealt out as they come. shards: 1 to 4,096; None for the database's default."""
+    """Rows are distributed round robin. `shards` is 1 to 4,096, or None for the database's default."""
 
     shards: int | None = None
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         return f"SHARD BY EVENLY{_shards(self.shards)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """One copy for all shards."""
+    """A reference table has one copy, which all shards share."""
 
     def clause(self) -> str:
-        """The clause of CREATE TABLE."""
+        """Return the sharding clause of CREATE TABLE."""
         return "REFERENCE"
 
 
 Strategy = Hash | ConsistentHash | Range | Directory | Evenly | Reference
-"""How the rows of a new table are to be placed."""
+"""A strategy determines how the rows of a new table are placed."""
 
 
 def _columns(key: Key) -> str:

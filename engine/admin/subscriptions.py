@@ -1,6 +1,6 @@
-"""`db.subscriptions`: live mirrors of PostgreSQL publications.
+"""`db.subscriptions` manages live mirrors of PostgreSQL publications.
 
-Promises: each method is a statement, so it works on any node of a cluster. All raise errors.Error.
+The methods run SQL statements, so they work on any node of a cluster. All raise errors.Error.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _POLL_S = 0.05
 
 
 class Subscriptions:
-    """Safe for threads. open_session: opens a session for one statement."""
+    """This thread-safe API runs each subscription statement in a new session from `open_session`."""
 
     def __init__(self, open_session: Open) -> None:
         self._open = open_session
@@ -36,7 +36,7 @@ class Subscriptions:
         on_schema_change: str = "follow",
         failover: bool = False,
     ) -> None:
-        """Begin to mirror publications. connection: a libpq connection string or URL. It returns before the copy."""
+        """Start mirroring publications, without waiting for the copy. `connection` is a libpq string or URL."""
         names = [publications] if isinstance(publications, str) else publications
         slot = "" if slot_name is None else f", slot_name = {quote_string(slot_name)}"
         execute_alone(
@@ -48,15 +48,15 @@ class Subscriptions:
         )
 
     def enable(self, name: str) -> None:
-        """Resume, also after an error."""
+        """Resume a subscription that was paused or stopped by an error."""
         self._alter(name, "ENABLE")
 
     def disable(self, name: str) -> None:
-        """Pause. The publisher retains WAL meanwhile."""
+        """Pause a subscription. The publisher retains WAL meanwhile."""
         self._alter(name, "DISABLE")
 
     def refresh(self, name: str, *, copy_data: bool = True, resync: bool = False) -> None:
-        """Add and release tables as the publications have them now, and copy again those that could not be followed."""
+        """Add and release tables to match the publications, and recopy tables that could not be kept in sync."""
         self._alter(name, f"REFRESH PUBLICATION WITH (copy_data = {copy_data}, resync = {resync})")
 
     def verify(self, name: str) -> list[VerifiedTable]:
@@ -65,7 +65,7 @@ class Subscriptions:
         return [VerifiedTable(*row) for row in rows]
 
     def set_connection(self, name: str, connection: str) -> None:
-        """Reach the same publisher by other parameters, such as a new password."""
+        """Change the connection parameters for the same publisher, for example its password."""
         self._alter(name, f"CONNECTION {quote_string(connection)}")
 
     def drop(self, name: str, *, if_exists: bool = False) -> None:
@@ -73,23 +73,23 @@ class Subscriptions:
         execute_alone(self._open, f"DROP SUBSCRIPTION {'IF EXISTS ' * if_exists}{quote_identifier(name)}")
 
     def statuses(self) -> list[SubscriptionStatus]:
-        """Of all subscriptions, by name."""
+        """Return the status of every subscription, sorted by name."""
         return [
             SubscriptionStatus(*row) for row in execute_alone(self._open, "SHOW SUBSCRIPTIONS").fetchall()
         ]
 
     def status(self, name: str) -> SubscriptionStatus:
-        """Of one."""
+        """Return the status of one subscription. Raises ProgrammingError (42704) if it does not exist."""
         for status in self.statuses():
             if status.name == name.lower():
                 return status
         raise ProgrammingError(f'subscription "{name}" does not exist', sqlstate="42704")
 
     def wait(self, name: str, timeout_s: float | None = None) -> SubscriptionStatus:
-        """Return when queries see all that the publisher had committed and flushed before this call.
+        """Wait until queries see everything that the publisher had committed and flushed before this call.
 
-        Raises OperationalError (55000) if it is disabled, stops or cannot copy a table, and QueryCanceledError after
-        the time.
+        Raises OperationalError (55000) if the subscription is disabled, stops or cannot copy a table, and
+        QueryCanceledError on timeout.
         """
         began_s = time.monotonic()
         for _ in attempts(timeout_s, _POLL_S):

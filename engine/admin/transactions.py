@@ -1,4 +1,4 @@
-"""`db.transactions`: beginning and ending transactions, and seeing and ending those of others."""
+"""`db.transactions` begins and ends transactions, and lists and aborts those of other sessions."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 
 class OpenTransaction:
-    """A transaction that was begun, in a session of its own; as a context manager it commits at the end.
+    """This is an open transaction in its own session. One thread at a time may use it.
 
-    If the block raises, it is rolled back. Used by one thread at a time.
+    As a context manager, it commits on exit, or rolls back if the block raises.
     """
 
     def __init__(self, session: OpenSession, isolation: Isolation, *, read_only: bool) -> None:
@@ -29,19 +29,19 @@ class OpenTransaction:
 
     @property
     def session(self) -> str:
-        """The name of its session, which SHOW TRANSACTIONS and `kill` know it by."""
+        """Return the session name that identifies the transaction in SHOW TRANSACTIONS and `kill`."""
         return self._session.name
 
     def execute(self, sql: str, parameters: Parameters = None) -> Result:
-        """Run one statement in it. Raises errors.Error; the transaction has failed then, but for its savepoints."""
+        """Run one statement. After an errors.Error, the transaction is failed unless it rolls back to a savepoint."""
         return self._session.execute(sql, parameters)
 
     def commit(self) -> None:
-        """Make its changes good on all shards. Raises errors.Error: then none is made."""
+        """Commit atomically on all shards, and close the session. Raises errors.Error."""
         self._end("COMMIT")
 
     def rollback(self) -> None:
-        """Undo its changes."""
+        """Roll back, and close the session."""
         self._end("ROLLBACK")
 
     def _end(self, verb: str) -> None:
@@ -67,7 +67,7 @@ class OpenTransaction:
 
 
 class Transactions(Activity):
-    """The transactions of a database. open_session: opens a session for one."""
+    """This API manages transactions, each of which it begins in a new session from `open_session`."""
 
     def __init__(self, gateway: Gateway, open_session: Open) -> None:
         super().__init__(gateway)
@@ -76,9 +76,9 @@ class Transactions(Activity):
     def begin(
         self, isolation: Isolation | str = Isolation.READ_COMMITTED, *, read_only: bool = False
     ) -> OpenTransaction:
-        """Begin a transaction. isolation: `read committed`, `repeatable read` or `serializable`.
+        """Begin a transaction.
 
-        Raises ValueError for another one.
+        `isolation` is `read committed`, `repeatable read` or `serializable`. Raises ValueError for any other level.
         """
         level = Isolation(isolation.lower())
         session = self._open()

@@ -1,9 +1,11 @@
-"""The archive of a running database: its settings, its log, and a base backup whenever one is due.
+"""The archiver manages a running database's archive: its settings, WAL shipping and periodic base backups.
 
-One is due when there is none, when the last is old, and when the log has a gap behind it.
-Promises: whatever fails here is told by `status`, is tried again, and keeps no commit waiting. A copy of a data
-directory does not write into the archive of the original, and a database that has gone back in time begins a timeline.
-Leaves to others: the log (`shipping.py`), the files (`base_backups.py`), statements and rights (`admin`).
+A base backup is due if there is none, if the last one is old, or if the archived WAL has a gap after it.
+
+Failures are reported by `status` and retried, and never delay a commit. A copy of a data directory does not write to
+the original's archive, and a database that was rewound starts a new timeline.
+
+`shipping.py` ships the WAL, `base_backups.py` copies the files, and `admin` handles statements and privileges.
 """
 
 from __future__ import annotations
@@ -46,13 +48,13 @@ from .troubles import Troubles, log
 
 LOOK_S = 2.0
 CLOSE_S = 5.0
-"""For how long a database that is closed waits for the store."""
+"""A closing database waits this long for the object store."""
 _GIVING_UP_S = 1.0
-"""And for a base backup to notice. One that hangs at the store touches the database no more."""
+"""It then waits this long for a base backup to stop. A backup that hangs on the store no longer uses the database."""
 _PAUSE_MAX_S = 300.0
-"""Between two tries of a base backup: each writes checkpoints."""
+"""This is the maximum backoff between base backup attempts, each of which writes checkpoints."""
 _EXPIRY_S = 3600.0
-"""How often to look what has expired, besides after each base backup."""
+"""Retention is applied at this interval, and after each base backup."""
 _COPY = (
     "this data directory was copied or moved and cannot write to the original's archive: run SET GLOBAL "
     "archive again to start a new timeline"
@@ -61,10 +63,11 @@ _COPY = (
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """How an archive is, as one node knows it.
+    """This is the state of an archive as one node knows it.
 
-    position, until_us: how far it goes. lag_s: for how long it may have lacked something. waiting_bytes: in this node's
-    spool. backup_us: when the last base backup ended; 0 for none. gaps: in the log behind that. error: empty for none.
+    `position` and `until_us` mark the end of the archived WAL, and `lag_s` is how long it may have been incomplete.
+    `waiting_bytes` is the size of this node's spool. `backup_us` is when the last base backup ended, or 0, and `gaps`
+    counts the WAL gaps since that backup. `error` is empty if nothing is failing.
     """
 
     location: str = ""
@@ -81,7 +84,7 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class _Run:
-    """The work for one timeline."""
+    """A run holds the archiving state for one timeline."""
 
     name: str
     timeline: Callable[[], Timeline]
@@ -92,14 +95,15 @@ class _Run:
 
     @property
     def relay(self) -> Relay:
-        """Who knows what the archive has."""
+        """Return the relay, which tracks what the archive contains."""
         return self.shipper.relay
 
 
 class Archiver:
-    """That of a database: `gateway.shared(Archiver)`. Safe for threads.
+    """Each database has one thread-safe archiver, obtained with `gateway.shared(Archiver)`.
 
-    chores: what else is to be kept in the archive; called on the primary every few seconds, and before a base backup.
+    `chores` are callbacks that archive additional data. The primary calls them every few seconds and before each base
+    backup.
     """
 
     def __init__(self, gateway: Gateway) -> None:
@@ -108,19 +112,20 @@ class Archiver:
         self._gateway = gateway
         self._run: _Run | None = None
         self._failure = ""
-        """Why there is no run, though there is an archive."""
+        """This explains why archiving is not running although it is configured."""
         self._is_closed = False
         self._keeper: threading.Thread | None = None
         self._lock = threading.RLock()
         self._backing_up = CancellableLock()
-        self._at_exit: Callable[[], None] = lambda: self.close()  # A forked child finds another method.
+        # The lookup is deferred, because a forked child replaces `close`.
+        self._at_exit: Callable[[], None] = lambda: self.close()
         gateway.close_archiver = self.close
 
     def configure(self, **fields: Any) -> None:
-        """Change settings, on the primary. Raises errors.Error.
+        """Change the archive settings, on the primary. Raises errors.Error.
 
-        A location, even the same one, or another key begins a timeline; its first base backup is waited for. If that
-        fails the settings hold all the same, and `status` tells.
+        Setting a location, even the same one, or changing the key starts a new timeline and waits for its first base
+        backup. If that backup fails, the settings still apply and `status` reports the error.
         """
         self._directory()
         if "capture" in fields:
@@ -136,7 +141,7 @@ class Archiver:
         elif not wanted.location:
             fields = {**fields, "timeline": "", "capture": ""}
         if "timeline" in fields and (run := self._run) is not None and not run.relay.is_foreign:
-            with suppress(Error):  # What the old store does not take now is given up.
+            with suppress(Error):  # Whatever the old store does not accept now is abandoned.
                 run.shipper.flush(CLOSE_S)
         with self._gateway.write_lock:
             self._publish(replace(self._gateway.catalog.archive, **fields))
@@ -144,13 +149,13 @@ class Archiver:
             with self._backing_up, run.troubles.noted("base backup"):
                 if run.relay.base is None:
                     self._back_up(run)
-            with suppress(Error):  # They tell of it themselves.
+            with suppress(Error):  # The companions report their own errors.
                 self._gateway.shared(Companions).back_up(is_whole=False)
 
     def capture(self, changed: Callable[[str], str]) -> None:
-        """Change `ArchiveSettings.capture`, on the primary, at a moment when no transaction has written.
+        """Change `ArchiveSettings.capture`, on the primary, while no open transaction has written.
 
-        Raises errors.Error; LockTimeoutError rather than keep writers waiting for a long transaction.
+        Raises errors.Error, including LockTimeoutError instead of blocking writers behind a long transaction.
         """
         gateway = self._gateway
         if gateway.transactions.would_delay_ddl():
@@ -166,12 +171,12 @@ class Archiver:
         interruption.go_on()
 
     def flush_groups(self) -> None:
-        """On the primary: as `flush`, for the replication groups, which take over the settings first."""
+        """Flush the replication groups' archives, after they adopt the settings. This runs on the primary."""
         for companion in self._gateway.shared(Companions):
             companion.flush()
 
     def follow(self) -> None:
-        """Do as the catalog in force says. Never raises, and does not wait for a store."""
+        """Start or stop archiving to match the current catalog. This never raises or waits for the store."""
         with self._lock:
             settings, run = self._gateway.catalog.archive, self._run
             if self._is_closed or (run is not None and run.name == settings.timeline):
@@ -189,20 +194,20 @@ class Archiver:
                 log.warning("could not start archiving: %s", error.message)
 
     def timeline(self) -> Timeline:
-        """That to which the database writes. Raises errors.Error."""
+        """Return the timeline that the database writes to. Raises errors.Error."""
         run, settings = self._run, self._gateway.catalog.archive
         if not settings.location:
             raise _no_archive()
         return _timeline_of(settings) if run is None else run.timeline()
 
     def flush(self, timeout_s: float = 60.0) -> Segment:
-        """On the primary: return when the archive has all that was acknowledged by now. Raises errors.Error."""
+        """Wait on the primary until all commits acknowledged so far are archived. Raises errors.Error."""
         return self._sending().shipper.flush(timeout_s)
 
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
-        """On the primary: take a base backup. is_whole: of new pieces only. Raises errors.Error."""
+        """Take a base backup on the primary. With `is_whole`, it reuses no earlier pieces. Raises errors.Error."""
         run = self._sending()
-        with suppress(Error):  # The backup tells of it.
+        with suppress(Error):  # The backup itself reports the error.
             run.shipper.flush(CLOSE_S)
         self._leave_foreign(run)
         with self._backing_up:
@@ -211,17 +216,17 @@ class Archiver:
         return base
 
     def at_rest(self) -> AbstractContextManager[int]:
-        """In an embedded database, with the write lock: while nothing commits, the position of what can be seen."""
+        """Pause an embedded database's commits, and yield the visible log position. This needs the write lock."""
         source = self._sending().source
         invariant(isinstance(source, MergedLogs), "a cluster has marks for this")
         return cast("MergedLogs", source).at_rest()
 
     def status(self) -> Status:
-        """How it is now, with what else belongs into it. It asks no store."""
+        """Return the archive's status, including its companions, without contacting the store."""
         return self._gateway.shared(Companions).with_theirs(self.own_status())
 
     def own_status(self) -> Status:
-        """How it is for this database alone."""
+        """Return the archive's status for this database alone."""
         run, settings = self._run, self._gateway.catalog.archive
         if run is None:
             return Status(settings.location, settings.timeline, error=self._failure)
@@ -241,7 +246,7 @@ class Archiver:
         )
 
     def close(self) -> None:
-        """Send what is left, if the store takes it soon, and end. Closing twice is fine."""
+        """Upload the remaining WAL if the store accepts it promptly, and stop. This is idempotent."""
         with self._lock:
             self._is_closed = True
             self._end(CLOSE_S)
@@ -261,7 +266,7 @@ class Archiver:
         return JournalSource(log.journal) if isinstance(log, ClusterLog) else self._gateway.merged_logs
 
     def _publish(self, settings: ArchiveSettings) -> None:
-        """A timeline's spool, and the dating of the log, are there before the catalog names it."""
+        """Publish new settings. A new timeline's spool and WAL timestamps are set up before the catalog names it."""
         gateway, directory = self._gateway, self._directory()
         if settings.timeline in ("", gateway.catalog.archive.timeline):
             gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
@@ -270,7 +275,8 @@ class Archiver:
             if self._is_closed:
                 raise InterfaceError("the database is closed")
             had_run = self._run is not None
-            self._end(0)  # First: what it released from now on would be missing in the new timeline.
+            # End the old run first, or WAL that it released would be missing from the new timeline.
+            self._end(0)
         source = self._source() or MergedLogs.begin(gateway, directory)
         try:
             time_us, first = source.now_us(), source.beginning()
@@ -289,7 +295,7 @@ class Archiver:
         source = None if spool.is_copy else self._source()
         if source is None:
             raise OperationalError(_COPY, sqlstate="55000")
-        with suppress(Error):  # On a full disk the first segment does it.
+        with suppress(Error):  # If the disk is full, the first segment claims the spool.
             spool.claim()
         timeline, troubles = cache(partial(_timeline_of, settings)), Troubles()
         shipper = Shipper(source, spool, timeline, troubles)
@@ -305,6 +311,7 @@ class Archiver:
             run.shipper.close(timeout_s)
 
     def _sending(self) -> _Run:
+        """Return the current run. Raises errors.Error unless this node is the one that archives."""
         run = self._run
         if run is None:
             raise OperationalError(self._failure, sqlstate="55000") if self._failure else _no_archive()
@@ -313,7 +320,7 @@ class Archiver:
         return run
 
     def _keep(self, run: _Run) -> None:
-        """What a thread does for a run."""
+        """Run the background loop that checks the history, takes base backups and applies retention."""
         pause_s, next_try_s, expired = LOOK_S, 0.0, None
         while not run.ended.wait(LOOK_S):
             with run.troubles.noted("history"):
@@ -338,6 +345,7 @@ class Archiver:
                     expired = state
 
     def _leave_foreign(self, run: _Run) -> None:
+        """Start a new timeline if the archive has diverged from the database's history."""
         if run.relay.is_foreign and run.source.sends:
             with self._backing_up:
                 if not run.ended.is_set():

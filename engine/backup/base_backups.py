@@ -1,10 +1,10 @@
-"""Base backups: the files of the shards into the archive, and out of it.
+"""This module copies shard files to the archive as base backups, and fetches them back.
 
-A shard's file changes by checkpoints only. So one is written, and others wait while that file is copied; commits
-go on. DuckDB leaves blocks where they are, and a piece that the backup before has is not sent again.
-Promises: a backup counts only when the archive has all its pieces, and the log that makes one moment of them. Files
-that are fetched are what was copied, or there is an error.
-Leaves to others: when one is taken (`archiver.py`), the log (`shipping.py`, `replaying.py`).
+A shard file changes only at checkpoints. A backup therefore writes a checkpoint and defers further ones while it copies
+the file; commits continue. DuckDB does not move blocks, so pieces that the previous backup has are not uploaded again.
+
+A backup is recorded only when the archive has all its pieces and the WAL that makes them consistent. Fetched pieces are
+verified. `archiver.py` schedules backups, and `shipping.py` and `replaying.py` handle the WAL.
 """
 
 from __future__ import annotations
@@ -35,16 +35,16 @@ from .sources import Source
 
 PIECE_BYTES = 2 << 20
 _HEADER_BYTES = 3 * 4096
-"""What a file of DuckDB has before its blocks. Each checkpoint changes it."""
+"""This header precedes the blocks of a DuckDB file. Every checkpoint changes it."""
 _AT_ONCE = 4
-"""Pieces that are on their way: a store far away answers slowly, and many at once."""
+"""This many pieces are in flight at once, to hide the latency of a remote store."""
 PATIENCE_S = 20.0
-"""For how long a backup waits for transactions and readers that are in its way."""
+"""A backup waits this long for transactions and readers that block it."""
 LULL_S = 0.5
-"""For how long new transactions wait at most, so that a checkpoint can be written."""
+"""New transactions are paused for at most this long so that a checkpoint can be written."""
 _BEFORE_LULL_S, _BETWEEN_LULLS_S = 0.3, 4.0
 _COPIES = 5
-"""How often a file is copied: an urgent checkpoint, as for DROP MACRO, does not wait for a store."""
+"""A file is copied up to this many times, since an urgent checkpoint, as for DROP MACRO, does not wait for a backup."""
 _AGAIN_S = 0.02
 _FLUSH_S = 600.0
 
@@ -53,7 +53,7 @@ _R = TypeVar("_R")
 
 
 class Backup:
-    """One that is being taken. check: raises if it is to be given up."""
+    """This is a base backup in progress. `check` raises an error if it should be abandoned."""
 
     def __init__(
         self,
@@ -74,11 +74,12 @@ class Backup:
         self._sent: list[str] = []
 
     def take(self, directory: Path, *, is_whole: bool = False) -> BaseBackup:
-        """Copy the database in a directory. is_whole: it builds on no earlier one. Raises errors.Error."""
+        """Back up the database in a directory. With `is_whole`, no earlier piece is reused. Raises errors.Error."""
         try:
             base = self._take(directory, is_whole=is_whole)
         except BaseException:
-            with suppress(Error):  # Else each try would fill a store further that has no room for a backup.
+            # Otherwise each failed attempt would further fill a store that lacks space.
+            with suppress(Error):
                 self._timeline.objects.delete(self._sent)
             raise
         self._timeline.add_base(base)
@@ -140,7 +141,7 @@ class Backup:
 
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
-        """While a shard's file has all its commits up to a position. On a busy shard that takes a lull."""
+        """Checkpoint a shard, and yield the position that its file stays at. A busy shard is quiesced first."""
         next_lull_s = time.monotonic() + _BEFORE_LULL_S
         with ExitStack() as lull:
             for _ in self._tries():
@@ -157,7 +158,7 @@ class Backup:
         )
 
     def _read(self, file: BinaryIO) -> Iterator[bytes]:
-        """A load may add blocks meanwhile, of which the checkpoint knows nothing."""
+        """Yield a file in pieces. Blocks that a concurrent load appends are not part of the checkpoint."""
         size_bytes = os.fstat(file.fileno()).st_size
         yield file.read(_HEADER_BYTES)
         for at in range(_HEADER_BYTES, size_bytes, PIECE_BYTES):
@@ -210,7 +211,7 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
 
 
 def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
-    """What `work` makes of each, in their order. Only a few are in memory at a time; a cancel reaches them all."""
+    """Map `work` over items in threads, preserving order. Few items are in memory at once, and a cancel reaches all."""
     with ThreadPoolExecutor(_AT_ONCE, "duckraft-archive-piece") as pool:
         under_way: deque[Future[_R]] = deque()
         for item in items:

@@ -1,6 +1,6 @@
-"""Reading a part of an archive's log to look at it, not to replay it.
+"""This module reads part of an archived WAL for inspection rather than replay.
 
-Promises: gaps are passed over, damage is not. A transaction that was open at the beginning lacks its first operations.
+Gaps are skipped, but corruption raises an error. A transaction that was open at the start lacks its first operations.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ..storage.archive.timeline import Segment, Timeline
 
 
 def changes_in(timeline: Timeline, segments: Iterable[Segment], scratch: Path) -> Iterator[Change]:
-    """Those from the first of some segments on. scratch: for large transactions. Raises errors.Error."""
+    """Yield the changes from the first segment onward. Large transactions spill to `scratch`. Raises errors.Error."""
     for after, last in Coverage().with_segments(segments).spans:
         with Changes(timeline, after, scratch) as changes:
             try:
@@ -24,5 +24,5 @@ def changes_in(timeline: Timeline, segments: Iterable[Segment], scratch: Path) -
                     interruption.check()
                     yield change
             except LogDamagedError:
-                if changes.position < last:  # Else it is the gap behind them.
+                if changes.position < last:  # Otherwise the error is only the gap after this span.
                     raise

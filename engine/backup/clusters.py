@@ -1,9 +1,10 @@
-"""A database as it was at some moment, with the settings of its cluster and all its groups, in a new directory.
+"""This module restores a database, its cluster settings and all its groups to one point in time.
 
-All are taken to one time. No commit has an earlier one than what has caused it (`duckraft.proxy.node.carried_time`), so
-that is a state which a crash of all nodes could have left.
-Promises: a moment that a group with tables does not have is refused. The outline is written last.
-Leaves to others: each database (`restoring.py`), how they lie (`consensus/coordination/outline.py`).
+No commit is timestamped before its causes (`duckraft.proxy.node.carried_time`), so the result is a state that a crash
+of all nodes could have left. A time is rejected if a group that has tables does not cover it. The cluster outline is
+written last.
+
+`restoring.py` restores each database, and `consensus/coordination/outline.py` defines the directory layout.
 """
 
 from __future__ import annotations
@@ -37,15 +38,15 @@ from .restoring import LATEST, Restored, Target, choose, new_directory, restore
 from .scratch_database import ScratchPlace
 
 _NOT_THERE = ("22023", "58P01")
-"""What `choose` says of a moment that an archive does not have, and of one without a base backup."""
+"""`choose` raises these SQLSTATEs if an archive does not cover the target, or has no base backup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Restoration:
-    """What was restored. time_us: the moment. commits: how many the logs have brought.
+    """This describes a completed restore to the time `time_us`.
 
-    groups: those whose databases are there, by name. held_back_by: the group whose archive ends first, if the latest
-    moment was asked for and the cluster's own goes on.
+    `commits` counts the replayed commits, and `groups` names the restored groups. If the latest time was requested and
+    a group's archive ends before the cluster's, `held_back_by` names the group that ends first.
     """
 
     path: Path
@@ -57,7 +58,7 @@ class Restoration:
 
 
 class ClusterArchive:
-    """One timeline, with the archives of its groups. All methods raise errors.Error."""
+    """This is one timeline together with the archives of its groups. All methods raise errors.Error."""
 
     def __init__(self, timeline: Timeline, key_file: str | None) -> None:
         self._timeline = timeline
@@ -65,7 +66,7 @@ class ClusterArchive:
         self._ids = archived_groups(timeline)
 
     def groups(self) -> Iterator[tuple[str, Objects]]:
-        """All that it has ever had, by name."""
+        """Yield the name and archive of every group that has archived under this timeline."""
         names = {one.id: one.name for outline in outlines_from(self._timeline, 0) for one in outline.groups}
         return ((names.get(id_, id_), self._objects(id_)) for id_ in self._ids)
 
@@ -77,7 +78,7 @@ class ClusterArchive:
         threads: int | None = None,
         memory_limit: str | None = None,
     ) -> Restoration:
-        """Make a directory, which is missing or empty."""
+        """Restore the cluster into a missing or empty directory."""
         held_back_by = ""
         if target == LATEST:
             target, held_back_by = self._latest()
@@ -106,7 +107,7 @@ class ClusterArchive:
         threads: int | None,
         memory_limit: str | None,
     ) -> dict[GroupOutline, Restored]:
-        """Restore the groups beside a restored metadata group, and resolve the distributed commits in all of them."""
+        """Restore the groups next to a restored metadata group, and resolve their distributed transactions."""
         found = self._groups_at(time_us, outlines, groups_used(CatalogStore(home).load()))
         places, restored = {HOME: home}, {}
         for group, (timeline, base) in found.items():
@@ -120,7 +121,7 @@ class ClusterArchive:
         return restored
 
     def _latest(self) -> tuple[Target, str]:
-        """The last moment that all have reached, and the group that has no later one."""
+        """Return the latest target that all archives cover, and the name of the group that limits it, if any."""
         ends = {}
         for group in outlines_from(self._timeline, None)[0].groups:
             if group.id in self._ids:
@@ -129,7 +130,7 @@ class ClusterArchive:
                 except Error as error:
                     if (
                         error.sqlstate not in _NOT_THERE
-                    ):  # Else it is new. If it has tables, that is told later.
+                    ):  # A new group is skipped here. If it has tables, that is reported later.
                         raise
         if not ends:
             return LATEST, ""
@@ -140,9 +141,9 @@ class ClusterArchive:
     def _groups_at(
         self, time_us: int, outlines: Sequence[Outline], used: set[str]
     ) -> dict[GroupOutline, tuple[Timeline, BaseBackup]]:
-        """From what the groups of a time are restored. used: the folded names of those that cannot be done without.
+        """Choose a timeline and base backup for each group. `used` has the lowercase names of the required groups.
 
-        A group is noted a moment after it is made, so later outlines are asked, too.
+        A group is recorded shortly after it is created, so later outlines are consulted too.
         """
         found: dict[GroupOutline, tuple[Timeline, BaseBackup]] = {}
         for name in sorted(used.union(group.name.lower() for group in outlines[0].groups)):
@@ -172,7 +173,7 @@ class ClusterArchive:
 
 
 def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
-    """End what is prepared over groups as the group that decides has it, as `groups.commits.settle` would."""
+    """Commit or roll back prepared distributed transactions according to their deciding groups."""
     prepared: dict[str, list[str]] = {}
     decided: set[str] = set()
     for group, place in places.items():
@@ -184,7 +185,8 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
     for group in filter(prepared.get, places):
         with scratch.opened(places[group]) as gateway, gateway.writing() as transactions:
             for name in prepared[group]:
-                if name not in prepared.get(decider_of(name).lower(), ()):  # Else its user has yet to decide.
+                # Otherwise the user has yet to decide.
+                if name not in prepared.get(decider_of(name).lower(), ()):
                     complete(transactions.preparing.end(name, lambda _: True, commits=name in decided))
 
 

@@ -1,6 +1,6 @@
-"""What the commits of an archive did, in a few words: for who looks for the one before which he wants to be.
+"""This module summarizes archived commits, to help users find a recovery target.
 
-Promises: verbs and names of tables are told, and nothing else of a statement, whose text may hold any value.
+A summary has only verbs and table names, because the rest of a statement may contain any value.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from .browsing import changes_in
 
 _Key = tuple[str, str]
 _Deed = tuple[str, _Key | None]
-"""A verb, and the folded schema and name of its table."""
+"""An action is a verb with the lowercase schema and name of its table."""
 
 _MOST_DEEDS = 8
 _OF_STATES = {TableState.CREATING: "CREATE TABLE", TableState.DROPPING: "DROP TABLE"}
@@ -39,7 +39,7 @@ def last_commits(
     limit: int,
     scratch: Path,
 ) -> list[CommitInfo]:
-    """As `Backups.commits`. scratch: for large transactions. Raises errors.Error."""
+    """List commits for `Backups.commits`. Large transactions spill to `scratch`. Raises errors.Error."""
     wanted = None if table is None else (table[0].lower(), table[1].lower())
     found: deque[CommitInfo] = deque(maxlen=limit)
     for timeline in timelines:
@@ -71,7 +71,7 @@ def _summary(operation: Operation) -> Sequence[str]:
 
 @lru_cache(maxsize=1024)
 def _of_statement(sql: str) -> _Deed | None:
-    """None for what duckraft does for itself, and for what the catalog tells better."""
+    """Return a statement's action, or None if it is internal or is better reported from the catalog."""
     words = [lexeme.upper for lexeme in significant(sql)[:2]]
     if words[:1] == ["WITH"]:
         return classify(sql).kind.upper(), _key(name_of_target(sql))
@@ -93,7 +93,7 @@ def _key(name: tuple[str, ...] | None) -> _Key | None:
 
 
 def _of_catalog(catalog: Catalog) -> list[_Deed]:
-    """What begins with a catalog: a table is in one of these states from the first step of its statement on."""
+    """Return the DDL actions that a catalog shows. A table has a transitional state from its statement's first step."""
     return [
         ("REPLACE TABLE" if REPLACEMENT in table.name else _OF_STATES[table.state], _key(table.key))
         for table in catalog.tables.values()

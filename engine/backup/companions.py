@@ -1,6 +1,6 @@
-"""What else has to be in an archive for a database to come back whole, such as the groups of its cluster.
+"""Companions are the additional archives that a complete restore needs, such as those of replication groups.
 
-Leaves to others: asking it (`archiver.py`), doing it (`duckraft.proxy.node.archiving`).
+`archiver.py` calls this interface, and `duckraft.proxy.node.archiving` implements it.
 """
 
 from __future__ import annotations
@@ -15,38 +15,38 @@ if TYPE_CHECKING:
 
 
 class Companion(Protocol):
-    """Used on the primary, by any thread."""
+    """A companion controls a set of additional archives. Any thread on the primary may use it."""
 
     def back_up(self, *, is_whole: bool) -> None:
-        """Take base backups; return when all can be restored to a moment behind them. Raises errors.Error."""
+        """Take base backups, and wait until all parts can be restored to a time after them. Raises errors.Error."""
 
     def flush(self) -> None:
-        """Return when all its parts have archived what is acknowledged by now. Raises errors.Error."""
+        """Wait until all parts have archived the commits acknowledged so far. Raises errors.Error."""
 
     def statuses(self, own: Status) -> Mapping[str, Status]:
-        """How its parts are, by what messages call them. It asks nobody. own: the database's."""
+        """Return the cached status of each part by display name. `own` is the database's status."""
 
     def reached_us(self) -> float:
-        """The latest time to which all its parts can be restored; 0 if that is not known, infinity without parts."""
+        """Return the latest time to which all parts can be restored: 0 if unknown, infinity without parts."""
 
 
 class Companions(list[Companion]):
-    """Those of a database: `gateway.shared(Companions)`."""
+    """This lists a database's companions, and is obtained with `gateway.shared(Companions)`."""
 
     def __init__(self, _gateway: Gateway) -> None:
         super().__init__()
 
     def back_up(self, *, is_whole: bool) -> None:
-        """Have each do so. Raises errors.Error."""
+        """Take the base backups of all companions. Raises errors.Error."""
         for one in self:
             one.back_up(is_whole=is_whole)
 
     def behind_s(self, now_us: int) -> float:
-        """By how much the retention must be longer, or the last moment that all have reached might expire."""
+        """Return how far retention must be extended so that the latest time that all parts cover does not expire."""
         return (now_us - min([now_us, *(one.reached_us() for one in self)])) / 1e6
 
     def with_theirs(self, own: Status) -> Status:
-        """An archive is as good as its worst part."""
+        """Combine the database's status with its companions', so that the result reflects the worst part."""
         parts = {name: status for one in self for name, status in one.statuses(own).items()}
         all_ = [own, *parts.values()]
         errors = [own.error, *(f"{name}: {one.error}" for name, one in parts.items() if one.error)]

@@ -1,8 +1,7 @@
-"""Whether the end of an archive's log is this database's own.
+"""This module detects whether an archived WAL has diverged from the database's own history.
 
-A data directory that was put back from an older copy goes on from where that was, and its positions mean other commits
-than those that the archive has under them. A restore would mix both histories.
-Leaves to others: what is done about it (`archiver.py`).
+A data directory that was replaced by an older copy reuses positions that the archive already has for other commits. A
+restore would mix the two histories, so `archiver.py` starts a new timeline.
 """
 
 from __future__ import annotations
@@ -15,11 +14,11 @@ from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import Segment, Timeline
 
 Marks = dict[int, tuple[int, int, str]]
-"""By position: the time, kind and transaction of a record."""
+"""Marks map each record's position to its time, kind and transaction."""
 
 
 def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> Marks:
-    """Those of the archive's last segments behind a position, back to one with a time. Raises errors.Error."""
+    """Return the marks of the last segments after a position, back to one with a timestamp. Raises errors.Error."""
     marks: Marks = {}
     for segment in reversed(segments):
         if segment.last > max(after, segment.after):
@@ -31,7 +30,7 @@ def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> M
 
 
 def spooled(spool: Spool, theirs: Marks) -> Iterator[Stretch]:
-    """The segments of a spool that should have any of these. Raises errors.Error."""
+    """Yield the spooled segments that overlap the positions of the archive's marks. Raises errors.Error."""
     first, last = min(theirs, default=0), max(theirs, default=0)
     for segment in spool.waiting:
         if segment.after < last and first <= segment.last:
@@ -41,7 +40,7 @@ def spooled(spool: Spool, theirs: Marks) -> Iterator[Stretch]:
 
 
 def differs(theirs: Marks, own: Stretch) -> bool:
-    """Whether a stretch of the database's log lacks any of these that it should have. Raises errors.Error."""
+    """Return whether a range of the local log lacks any of the archive's marks in that range. Raises errors.Error."""
     due = {position: mark for position, mark in theirs.items() if own.after < position <= own.last}
     return bool(due) and not due.items() <= _marks(own.records).items()
 

@@ -1,7 +1,7 @@
-"""Which timelines of an archive a running database may look back into.
+"""This module determines which timelines of an archive a running database may read.
 
-Several databases may share a location, and a restored copy has the identity of its original.
-Promises: nothing of another database is shown. A moment that two earlier timelines have is not guessed at.
+Several databases may share a location, and a restored copy has the identity of its original. Another database's
+timelines are never exposed, and a time that two earlier timelines cover is rejected as ambiguous.
 """
 
 from __future__ import annotations
@@ -17,13 +17,16 @@ _OTHER_KEY = "F0000"
 
 
 def own_timelines(current: Timeline, database_id: str) -> list[Timeline]:
-    """The earlier ones of this database that its key opens, oldest first, then the current one. Raises errors.Error."""
+    """Return this database's timelines that its key opens, from the oldest to the current one. Raises errors.Error."""
     earlier = (one for one in timelines(current.objects) if one.name < current.name)
     return [*(one for one in earlier if _is_of(one, database_id)), current]
 
 
 def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBackup]:
-    """From where a target is restored. own: as of `own_timelines`. Raises errors.Error, as for the current one."""
+    """Choose the timeline and base backup for a target from the result of `own_timelines`.
+
+    Raises errors.Error. If no timeline covers the target, the error is that of the current one.
+    """
     *earlier, current = own
     try:
         return choose(current.objects, target, current.name)

@@ -1,10 +1,10 @@
-"""What a timeline has of a cluster beside the database that has the catalog.
+"""This module stores a cluster's outline and locates its groups' archives within a timeline.
 
-    <timeline>/cluster/<time>      its outline from then on (`consensus/coordination/outline.py`)
+    <timeline>/cluster/<time>      the outline from that time on (`consensus/coordination/outline.py`)
     <timeline>/groups/<id>/        the archive of a group, laid out like any other
 
-All functions raise errors.Error as `Objects` does.
-Leaves to others: noticing changes, and having groups archive (`duckraft.proxy.node.archiving`).
+All functions raise errors.Error as `Objects` does. `duckraft.proxy.node.archiving` detects changes and configures the
+groups' archiving.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ _OUTLINES, _GROUPS = "cluster", "groups"
 
 
 def add_outline(timeline: Timeline, time_us: int, outline: Outline) -> None:
-    """Note how the cluster is from a time on."""
+    """Record the cluster's outline from a given time onward."""
     timeline.objects.put(f"{timeline.name}/{_OUTLINES}/{time_us:020}", outline.encoded())
 
 
 def outlines_from(timeline: Timeline, time_us: int | None) -> list[Outline]:
-    """How the cluster was at a time, or last; then how it was later. One empty outline if there was no cluster.
+    """Return the outline in effect at a time, or the latest for None, followed by all later ones.
 
-    The first that was noted counts for the times before it.
+    The first recorded outline also covers earlier times. Without a cluster, the result is one empty outline.
     """
     _, keys = _parted_at(timeline, time_us)
     return _read(timeline, keys) or [Outline()]
 
 
 def expire_outlines(timeline: Timeline) -> None:
-    """Remove those from before the oldest base backup, with the archives of the groups that were dropped by then."""
+    """Delete outlines superseded before the oldest base backup, and the archives of groups dropped by then."""
     ids = timeline.base_ids()
     if not ids:
         return
@@ -49,7 +49,7 @@ def expire_outlines(timeline: Timeline) -> None:
 
 
 def _parted_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list[str]]:
-    """The keys of the outlines before the one that counts at a time, and those of the others."""
+    """Split the outline keys into those superseded by a given time, and the rest."""
     folder = f"{timeline.name}/{_OUTLINES}"
     names = [name for name in timeline.objects.names(folder) if name.isdecimal()]
     first = -1 if time_us is None else max(bisect_right(names, time_us, key=int) - 1, 0)
@@ -62,11 +62,11 @@ def _read(timeline: Timeline, keys: list[str]) -> list[Outline]:
 
 
 def group_location(location: str, timeline: str, id_: str) -> str:
-    """Where a group archives, whose cluster does so at a location."""
+    """Return a group's archive location, given that of its cluster."""
     place, mark, options = location.partition("?") if "://" in location else (location, "", "")
     return f"{place.rstrip('/')}/{timeline}/{_GROUPS}/{id_}{mark}{options}"
 
 
 def archived_groups(timeline: Timeline) -> list[str]:
-    """The ids of the groups that have archived beside a timeline."""
+    """Return the ids of the groups that have archived under a timeline."""
     return timeline.objects.names(f"{timeline.name}/{_GROUPS}")

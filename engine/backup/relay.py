@@ -1,12 +1,13 @@
-"""The rules by which a node's log comes into the archive: `cut` brings it into the spool, `send` from there to the
-store.
+"""The relay moves a node's log to the archive: `cut` writes it to the spool, and `send` uploads the spool.
 
-A node that is not the primary only looks what the archive has; what does not arrive there in time it keeps, since it
-may be the primary next. All that any node has is committed, so it does no harm if two send the same.
-Promises: the database's log is released only when the spool or the archive has it. A segment leaves the spool only when
-the archive has it, or when the database would have no room otherwise: that leaves a gap. Nothing is sent to an archive
-that ends with another history. `cut` never waits for the store.
-Leaves to others: threads (`shipping.py`), base backups, which make up for a gap (`archiver.py`).
+A replica only watches the archive. It spools whatever does not arrive there in time, since it may become the primary.
+Nodes handle only committed records, so duplicate uploads are harmless.
+
+The database's log is released only when the spool or the archive has it. A segment leaves the spool only when it is
+archived, or when the database would otherwise run out of space, which leaves a gap. Nothing is sent to an archive whose
+history has diverged. `cut` never waits for the store.
+
+`shipping.py` runs the threads, and `archiver.py` takes a base backup after a gap.
 """
 
 from __future__ import annotations
@@ -25,20 +26,24 @@ from .sources import Source
 from .troubles import log
 
 IDLE_S = 60.0
-"""After so long an empty segment says that nothing has happened."""
+"""After this long without commits, an empty segment records that nothing has happened."""
 SEGMENT_BYTES = 16 << 20
 PATIENCE_S, PATIENCE_BYTES = 10.0, 128 << 20
-"""For how long, and for how much, another node waits for the primary to send."""
+"""A replica starts spooling when the unarchived log reaches this age or size."""
 
 FOREIGN = "the database was rewound to before the end of its archive, which needs a new timeline"
 
 
 class Relay:
-    """That of one node and timeline. Any thread may cut, one sends. Both raise errors.Error, and are called again.
+    """A relay serves one node and timeline. Any thread may call `cut`, and one thread calls `send`.
 
-    clock_s: never goes back. coverage: what the archive is known to have; None until it was asked. base: its newest
-    base backup. is_foreign: it has what this database never had. is_leaving: the node stops, and sends what it has,
-    since the primary may have stopped before. last_cut: how far the log is in the spool or the archive.
+    Both raise errors.Error and are then retried. `clock_s` must be monotonic.
+
+    - `coverage` is what the archive is known to contain, or None before the first listing.
+    - `base` is the archive's newest base backup.
+    - `is_foreign` means that the archive has records that this database never had.
+    - `is_leaving` means that the node is stopping and uploads its log, since the primary may have stopped first.
+    - `last_cut` marks how much of the log is in the spool or the archive.
     """
 
     def __init__(self, source: Source, spool: Spool, clock_s: Callable[[], float]) -> None:
@@ -50,29 +55,29 @@ class Relay:
         self._source = source
         self._clock_s = clock_s
         self._looked_s = self._cut_s = self._whole_s = clock_s()
-        """When the store was asked, when a segment was cut, and when the archive had everything."""
+        """These record when the store was last listed, a segment was last cut, and the archive was last complete."""
         self._times_s: dict[Segment, float] = {}
-        """When those were cut that wait."""
+        """This records when each waiting segment was cut."""
         self._behind_s: float | None = None
-        """Since when a node that does not send has waited for the archive to get more."""
+        """A replica has been waiting since this time for the archive to advance."""
         self._has_office = False
-        """Whether `coverage` is of the time since this node has had to send."""
+        """This is true if `coverage` was refreshed after this node became the sender."""
         self._is_ended = False
         self._cutting = threading.Lock()
-        """Held while the source is read."""
+        """This lock is held while the source is read."""
 
     @property
     def tip(self) -> Segment | None:
-        """The segment that goes furthest of those that the archive is known to have."""
+        """Return the furthest segment that the archive is known to have, or None."""
         return None if (coverage := self.coverage) is None else coverage.tip
 
     @property
     def lag_s(self) -> float:
-        """For how long the archive may have lacked something; at most since the database was opened."""
+        """Return how long the archive may have been incomplete, at most since the database was opened."""
         return self._clock_s() - self._whole_s
 
     def cut(self, *, even_empty: bool = False) -> None:
-        """Bring what is committed into the spool, unless that can be left to the primary."""
+        """Write the committed records to the spool, unless they can be left to the primary."""
         with self._cutting:
             now_s = self._clock_s()
             if self._is_ended or self._is_up_to_another(now_s):
@@ -96,11 +101,11 @@ class Relay:
                 self._whole_s = now_s
 
     def send(self, timeline: Timeline) -> None:
-        """Empty the spool of what the archive has, and give it what it lacks and is this node's to send."""
+        """Upload the segments that this node is responsible for, and remove archived ones from the spool."""
         sends = self._source.sends
         if self.is_foreign:
             return
-        # A store may charge for each question.
+        # A store may charge for each request.
         pause_s = IDLE_S if sends else PATIENCE_S if self._behind_s is None and self.base is not None else 0
         if self.coverage is None or sends != self._has_office or self._clock_s() - self._looked_s >= pause_s:
             self._look(timeline, sends=sends)
@@ -114,18 +119,18 @@ class Relay:
             if is_newest or not coverage.has(segment.after, segment.last):
                 self._put(timeline, segment)
                 self.coverage = coverage.with_segments([segment])
-            if self._is_ended:  # While it hung at the store, the database may have been opened again.
+            if self._is_ended:  # The database may have been reopened while the upload was blocked.
                 return
             self._whole_s = max(self._whole_s, self._times_s.get(segment, 0.0))
             self._remove(segment)
 
     def end(self) -> None:
-        """Return when the source is read no more. Who sends may still hang at the store."""
+        """Wait until the source is no longer being read. The sending thread may still be blocked on the store."""
         with self._cutting:
             self._is_ended = True
 
     def _is_up_to_another(self, now_s: float) -> bool:
-        """Pass over what the archive has; whether the rest can be left to the primary for now."""
+        """Skip what is already archived, and return whether the rest can be left to the primary for now."""
         if (tip := self.tip) is not None and tip.last > self.last_cut.last:
             self.last_cut = Segment(tip.after, tip.last, max(tip.until_us, self.last_cut.until_us))
             self._source.release(tip.last)
@@ -162,7 +167,7 @@ class Relay:
         timeline.objects.put_packed(timeline.key(segment), self.spool.read(segment))
 
     def _look(self, timeline: Timeline, *, sends: bool) -> None:
-        """Ask the archive what it has: all that matters when this node begins to send, else what is new."""
+        """Refresh `coverage` from the archive: in full when this node's role changes, and otherwise incrementally."""
         now_s, ids, known = self._clock_s(), timeline.base_ids(), self.base
         base = known if known is not None and ids[-1:] == [known.id] else timeline.newest_base()
         is_emptied = known is not None and base is None
@@ -176,12 +181,12 @@ class Relay:
             coverage = self.coverage.with_segments(timeline.newer_than(self.coverage.tip))
         if coverage.tip is not None:
             self._source.pass_by(coverage.tip.until_us)
-        if self.base is known:  # Else one was taken meanwhile.
+        if self.base is known:  # Otherwise a base backup was taken meanwhile.
             self.base = base
         self.coverage, self._has_office, self._looked_s = coverage, sends, now_s
 
     def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
-        """Whether the archive is known to end with this database's log. A node that is behind cannot tell yet."""
+        """Return whether the archive is known to end with this database's log. A lagging node cannot know yet."""
         first = min([self.last_cut.last, *(one.after for one in self.spool.waiting[:1])])
         theirs = last_marks(timeline, segments, first)
         with self._cutting:

@@ -1,8 +1,9 @@
-"""The files of a base backup in a directory of their own, where they follow the archive's log.
+"""This module replays an archived WAL onto the files of a base backup, in a separate directory.
 
-Promises: each commit is run once on each of its shards: a file says how far it was when it was copied. From the end of
-the backup on, what has been applied is a state that a crash of the database could have left.
-Leaves to others: which changes (`restoring.py`), and finishing what such a crash leaves half done: opening does that.
+Each commit is applied exactly once per shard, since the backup records each file's position. From the end of the backup
+onward, the result is always a state that a crash could have left.
+
+`restoring.py` selects the changes. Crash recovery finishes incomplete work when the directory is opened.
 """
 
 from __future__ import annotations
@@ -32,14 +33,14 @@ from .troubles import log
 
 TOGETHER = 256
 TOGETHER_BYTES = 16 << 20
-"""So many commits, or so much of them, are made one transaction of DuckDB on each shard."""
+"""Commits are batched into one DuckDB transaction per shard, up to this count or size."""
 
 
 class Replayed:
-    """Open until `close`. Also a context manager. One thread uses it.
+    """This applies archived changes to a fetched base backup. It is a context manager, for use by one thread.
 
-    gateway: has the shards attached, and the types and macros that their logs may name. It logs nothing, and has no
-    catalog file. commits: how many were applied.
+    `gateway` has the shards attached, with the types and macros that their logs may use. It logs nothing and has no
+    catalog file. `commits` counts the applied commits.
     """
 
     def __init__(self, gateway: Gateway, base: BaseBackup) -> None:
@@ -80,7 +81,7 @@ class Replayed:
         return cls(gateway, base)
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply the next changes, as far as the files lack them. Raises errors.Error."""
+        """Apply the next changes, skipping those that the files already contain. Raises errors.Error."""
         commits: list[Commit] = []
         size_bytes = 0
         for change in changes:
@@ -98,7 +99,7 @@ class Replayed:
         self._commit(commits)
 
     def committed_catalog(self) -> Catalog:
-        """The catalog without a change that is noted in it and has reached no shard: opening would make that.
+        """Return the catalog without pending DDL that has reached no shard, which recovery would otherwise apply.
 
         Raises errors.Error.
         """
@@ -108,16 +109,16 @@ class Replayed:
         homes = (home for home, _ in noted.pending.statements)
         if any(last_change(self.gateway.instance, home) >= noted.pending.number for home in homes):
             return noted
-        drawn = {one.key: one for one in noted.sequences}  # Others may have got more numbers meanwhile.
+        drawn = {one.key: one for one in noted.sequences}  # Sequences may have advanced meanwhile.
         return replace(before, sequences=tuple(drawn.get(one.key, one) for one in before.sequences))
 
     def checkpoint(self) -> None:
-        """Bring all that was applied into the files. Raises errors.Error."""
+        """Write all applied changes to the files. Raises errors.Error."""
         self.gateway.transactions.checkpoint()
         self._unwritten_bytes = 0
 
     def close(self) -> None:
-        """Give the directory up."""
+        """Close the connections and release the directory."""
         for connection in self._connections.values():
             connection.close()
         self.gateway.close()
@@ -147,16 +148,17 @@ class Replayed:
         self.commits += len(commits)
         if self._unwritten_bytes >= 4 * CHECKPOINT_BYTES:
             for store in self.gateway.transactions.stores.values():
-                store.checkpoint()  # Until then DuckDB has it all in memory.
+                store.checkpoint()  # DuckDB holds the changes in memory until a checkpoint.
             self._unwritten_bytes = 0
 
     def _run_alone(self, number: int, commit: Commit) -> None:
         try:
             self._run(number, [commit])
         except Error as error:
-            if error.sqlstate[:2] in ("53", "57", "58"):  # No room, cancelled, the disk.
+            # These mean no resources, a cancel, or an I/O error.
+            if error.sqlstate[:2] in ("53", "57", "58"):
                 raise
-            # DuckDB's message may have values, which are not for everybody who may restore.
+            # DuckDB's message may contain values that the restoring user is not allowed to see.
             log.error("could not replay position %d: %s", commit.position, error.message)
             raise LogDamagedError(
                 f"could not replay the commit at position {commit.position} on shard {number} "
@@ -184,7 +186,7 @@ class Replayed:
 
 
 def catalog_in(data: bytes) -> Catalog:
-    """The catalog that an archive has in these bytes. Raises LogDamagedError."""
+    """Decode an archived catalog. Raises LogDamagedError."""
     try:
         return decode(data)
     except ValueError as error:

@@ -1,9 +1,10 @@
-"""A database as it was at some moment, out of its archive and into a new directory.
+"""This module performs point-in-time recovery of one database from its archive into a new directory.
 
-Promises: it has all that was acknowledged before the moment, and nothing that began behind it. A moment that the
-archive does not have is refused, never taken for a near one. The directory becomes a database as a whole, or stays
-empty; its archive is off, so that a trial does not write into the one that it came from.
-Leaves to others: running the log (`replaying.py`), making a cluster of the directory.
+The result has every commit acknowledged before the target, and none that began after it. A target that the archive does
+not cover is rejected, never approximated. The directory becomes a complete database or stays empty. Archiving is off in
+the copy, so that a trial restore does not write to the original's archive.
+
+`replaying.py` applies the WAL. Turning the directory into a cluster is a separate step.
 """
 
 from __future__ import annotations
@@ -33,19 +34,19 @@ _WRONG_KEY = "F0000"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Up to which time, or position, changes are wanted, that one included. With neither: all that there are."""
+    """A recovery target is an inclusive time or position. With neither, it is the end of the archive."""
 
     time_us: int | None = None
     position: int | None = None
 
     def has(self, position: int, time_us: int) -> bool:
-        """Whether what is at this position and time is wanted."""
+        """Return whether a change at this position and time is within the target."""
         return (self.time_us is None or time_us <= self.time_us) and (
             self.position is None or position <= self.position
         )
 
     def is_reached(self, position: int, until_us: int) -> bool:
-        """Whether a log that goes so far has all that is wanted."""
+        """Return whether a log that extends this far covers the target."""
         return (self.time_us is None or until_us >= self.time_us) and (
             self.position is None or position >= self.position
         )
@@ -61,7 +62,7 @@ LATEST = Target()
 
 @dataclass(frozen=True, slots=True)
 class Restored:
-    """position, time_us: of the state. resume: as of a `Commit`. commits: how many the log has brought."""
+    """This gives the position and time of a restored state. `resume` is as in `Commit`; `commits` were replayed."""
 
     position: int
     time_us: int
@@ -71,7 +72,7 @@ class Restored:
 
 @dataclass(frozen=True, slots=True)
 class _Span:
-    """The moments to which a base backup can be brought."""
+    """This is the recovery window of a base backup."""
 
     timeline: Timeline
     base: BaseBackup
@@ -79,13 +80,13 @@ class _Span:
 
 
 def choose(objects: Objects, target: Target, timeline: str | None = None) -> tuple[Timeline, BaseBackup]:
-    """The latest base backup from which a target can be reached. Raises errors.Error."""
+    """Return the latest base backup from which a target can be reached, and its timeline. Raises errors.Error."""
     histories = _histories(objects, timeline)
     spans = [span for one, bases in histories if (span := _span(one, bases, target)) is not None]
     if not spans:
         raise _not_there(objects, histories, target)
     last = spans[-1]
-    if target.time_us is None:  # One that had ended when the last began is its past.
+    if target.time_us is None:  # Ignore predecessors, which had ended when the last timeline began.
         spans = [one for one in spans if not _is_past(one, last, histories)]
     if len(spans) > 1:
         raise DataError(
@@ -98,7 +99,7 @@ def choose(objects: Objects, target: Target, timeline: str | None = None) -> tup
 
 
 def position_of(objects: Objects, transaction: str, timeline: str | None = None) -> tuple[Timeline, int]:
-    """Where the commit of a transaction is. Raises errors.Error."""
+    """Return the timeline and position of a transaction's commit. Raises errors.Error."""
     begun_us = 0
     with suppress(ValueError):
         begun_us = int(transaction.partition("-")[0], 16) // 1000
@@ -116,7 +117,10 @@ def position_of(objects: Objects, transaction: str, timeline: str | None = None)
 
 
 def just_before(timeline: Timeline, position: int) -> Target:
-    """By its time, too: groups go on committing, however long ago the commit before it was."""
+    """Return the target just before a position.
+
+    It includes a time, because the groups keep committing however long ago the preceding commit was.
+    """
     _, base = choose(timeline.objects, Target(position=position - 1), timeline.name)
     with Changes(timeline, base.start) as changes:
         time_us = next((one.time_us - 1 for one in changes.read() if one.position >= position), None)
@@ -133,9 +137,9 @@ def restore(
     memory_limit: str | None = None,
     amend: Callable[[Catalog, Restored], Catalog] = lambda catalog, _: catalog,
 ) -> Restored:
-    """Make the directory of an embedded database, which is missing or empty. Raises errors.Error.
+    """Restore an embedded database into a missing or empty directory. Raises errors.Error.
 
-    amend: gives the catalog that it is to have for the one that was restored.
+    `amend` can modify the restored catalog before it is saved.
     """
     timeline = timeline.patient(interruption.check)
     with new_directory(path), Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
@@ -150,7 +154,7 @@ def restore(
             raise file_error(error, f'could not fsync "{path}"') from None
         off = replace(catalog.archive, location="", timeline="")
         restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
-        # Last: now it is a database.
+        # The catalog is written last, because it makes the directory a database.
         copy = replace(
             catalog, archive=off, position=0, standby=None, subscriptions=of_copy(catalog.subscriptions)
         )
@@ -160,7 +164,7 @@ def restore(
 
 @contextmanager
 def new_directory(path: Path) -> Iterator[None]:
-    """While one that is missing or empty is filled. It is as before if that fails. Raises errors.Error."""
+    """Let the block fill a missing or empty directory, and undo that on failure. Raises errors.Error."""
     was_there = _check_is_free(path)
     try:
         path.mkdir(0o700, exist_ok=True)
@@ -173,7 +177,7 @@ def new_directory(path: Path) -> Iterator[None]:
 
 
 class _Cut:
-    """The changes that bring a base backup to a target. Its fields are those of `Restored`, once they are read."""
+    """This yields the changes that take a base backup to a target. Afterwards its fields are those of `Restored`."""
 
     def __init__(self, changes: Changes, base: BaseBackup, target: Target) -> None:
         self.position, self.time_us, self.resume = base.start, base.end_us, base.start
@@ -218,7 +222,7 @@ _Histories = Sequence[tuple[Timeline, Sequence[BaseBackup]]]
 
 
 def _histories(objects: Objects, name: str | None) -> _Histories:
-    """The timelines that have a base backup, oldest first. Earlier ones may have another key."""
+    """Return the timelines that have base backups, oldest first, skipping earlier ones that use another key."""
     found = [one for one in timelines(objects) if name in (None, one.name)]
     histories = []
     for one in found:
@@ -275,7 +279,7 @@ def _told(spans: Sequence[_Span]) -> str:
 
 
 def _check_is_free(path: Path) -> bool:
-    """Whether there is an empty directory; raises if there is anything else."""
+    """Return True for an empty directory and False for a missing path. Raises OperationalError otherwise."""
     try:
         if not path.exists():
             return False
@@ -291,7 +295,7 @@ def _check_is_free(path: Path) -> bool:
 
 
 def _clear(path: Path, was_there: bool) -> None:
-    """The directory itself may be where a disk is mounted."""
+    """Empty a directory. If it existed before, it is not removed, since it may be a mount point."""
     with suppress(OSError):
         for entry in path.iterdir():
             if entry.is_dir():

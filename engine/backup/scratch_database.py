@@ -1,7 +1,7 @@
-"""The database as it was, restored and opened beside the running one for one statement.
+"""A scratch database is a past state that is restored next to the running database for one statement.
 
-Promises: it has no sessions, so nothing in it looks at alerts, moves rows or archives. It takes a quarter of the memory
-that the running one may, and half its threads. Its files are gone afterwards; after a crash, when the database opens.
+It has no sessions, so it runs no alerts, resharding or archiving. It uses a quarter of the running database's memory
+limit and half its threads. Its files are deleted afterwards, or at the next startup after a crash.
 """
 
 from __future__ import annotations
@@ -32,26 +32,26 @@ _LIMITS = """
 
 @dataclass(frozen=True, slots=True)
 class ScratchPlace:
-    """folder: for files. threads, memory_limit: what the restored database may take."""
+    """This holds the folder and the resource limits of a scratch database."""
 
     folder: Path
     threads: int | None
     memory_limit: str | None
 
     def restore(self, timeline: Timeline, base: BaseBackup, target: Target) -> Restored:
-        """Have the database there as it was at a target. Raises errors.Error."""
+        """Restore the database to a target in this folder. Raises errors.Error."""
         return restore(
             timeline, base, self.path, target, threads=self.threads, memory_limit=self.memory_limit
         )
 
     @property
     def path(self) -> Path:
-        """The directory of the restored database."""
+        """Return the directory of the restored database."""
         return self.folder / "database"
 
     @contextmanager
     def opened(self, path: Path | None = None) -> Iterator[Gateway]:
-        """The restored database, or a group of it, recovered as after a crash. Raises errors.Error."""
+        """Open the restored database, or one of its groups, with crash recovery. Raises errors.Error."""
         gateway = open_gateway(
             path or self.path, None, partial(open_instance, self.threads, self.memory_limit)
         )
@@ -64,8 +64,11 @@ class ScratchPlace:
 
 
 def go_on_unless_cancelled() -> None:
-    """Raise QueryCanceledError if the statement was asked to stop, though a step of it took that for a fault to pass
-    over, or has saved a catalog: the statement itself has decided nothing yet."""
+    """Raise QueryCanceledError if the statement was canceled, and otherwise make it cancelable again.
+
+    An earlier step may have swallowed the cancel, or saved a catalog, although the statement itself has committed
+    nothing.
+    """
     if (error := interruption.notice()) is not None:
         raise error
     interruption.go_on()
@@ -73,7 +76,7 @@ def go_on_unless_cancelled() -> None:
 
 @contextmanager
 def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
-    """A place in the scratch directory of a running database, while the block lasts. Raises errors.Error."""
+    """Provide a temporary folder in a running database's scratch directory. Raises errors.Error."""
     with gateway.asking(about_rows=False) as connection:
         ((threads, memory_bytes),) = duck.rows(connection, _LIMITS)
     folder = gateway.scratch.path / f"restore-{uuid.uuid4().hex}"

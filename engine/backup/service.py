@@ -1,7 +1,7 @@
-"""What statements about the archive do: the `Backups` of a database.
+"""This module implements the `Backups` service, which the archive statements call.
 
-Promises: one restore runs at a time, so that their memory and their room on the disk do not add up.
-Leaves to others: the archive itself (`archiver.py`), who may (`admin`), that this node is the primary.
+One restore runs at a time, to bound memory and disk use. `archiver.py` maintains the archive. Callers check privileges
+and ensure that this node is the primary.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .verifying import verify
 
 
 class BackupService:
-    """See `gateway.backups.Backups`. open_session: opens one more session on the database."""
+    """This implements `gateway.services.backups.Backups`. `open_session` opens another session on the database."""
 
     def __init__(self, gateway: Gateway, open_session: Callable[[Client], OwnSession]) -> None:
         self._gateway = gateway
@@ -32,11 +32,11 @@ class BackupService:
         self._restoring = CancellableLock()
 
     def configure(self, **fields: str | float) -> None:
-        """Change settings."""
+        """Change the archive settings."""
         self._archiver.configure(**fields)
 
     def status(self) -> ArchiveStatus:
-        """As this node knows it."""
+        """Return the archive's status as this node knows it."""
         found = self._archiver.status()
         due_us = found.backup_us + round(self._gateway.catalog.archive.backup_interval_s * 1e6)
         return ArchiveStatus(
@@ -54,30 +54,30 @@ class BackupService:
         )
 
     def backups(self) -> list[BackupInfo]:
-        """The base backups of this database, oldest first."""
+        """Return the base backups of this database, oldest first."""
         return [_info(timeline, base) for timeline in self._timelines() for base in timeline.bases()]
 
     def back_up(self, *, is_full: bool) -> BackupInfo:
-        """Make a base backup."""
+        """Take a base backup."""
         base = self._archiver.back_up(is_whole=is_full)
         return _info(self._archiver.timeline(), base)
 
     def commits(
         self, since_us: int, until_us: int | None, table: tuple[str, str] | None, limit: int
     ) -> list[CommitInfo]:
-        """The last so many between two moments."""
+        """Return the last `limit` commits in a time range, optionally only those of one table."""
         self._archiver.flush()
         return last_commits(self._timelines(), since_us, until_us, table, limit, self._gateway.scratch.path)
 
     def verify(self, backup: str | None) -> Verification:
-        """Restore a base backup and compare."""
+        """Restore a base backup, and compare it with the running database."""
         with self._restoring:
             return verify(self._gateway, self._archiver, self._timelines(), backup)
 
     def restore_table(
         self, table: tuple[str, str], name: tuple[str, str] | None, time_us: int | None, position: int | None
     ) -> RestoredTable:
-        """Bring a table back."""
+        """Restore a table as of a time or position, optionally under another name."""
         with self._restoring:
             self._archiver.flush()
             target = Target(time_us, position)

@@ -1,7 +1,6 @@
-"""The log on its way into the archive: one thread cuts it into segments on this disk, another sends these.
+"""This module ships the WAL: one thread spools segments to the local disk, and another uploads them.
 
-Promises: no commit waits for either, and the first never waits for the store.
-Leaves to others: what is cut and sent (`relay.py`).
+No commit waits for either thread, and the first never waits for the store. `relay.py` decides what is spooled and sent.
 """
 
 from __future__ import annotations
@@ -20,12 +19,12 @@ from .sources import Source
 from .troubles import Troubles
 
 INTERVAL_S = 1.0
-"""Between two segments. With the time that the store takes, it is what is lost when all nodes are."""
+"""Segments are cut at this interval. With the upload time, it bounds the data loss if all nodes are lost."""
 _WAIT_S = 0.05
 
 
 class Shipper:
-    """Works from the moment it is made until `close`. Safe for threads. timeline: gives it, or raises why not."""
+    """A shipper runs until `close`, and is thread-safe. `timeline` returns the destination or raises an error."""
 
     def __init__(
         self, source: Source, spool: Spool, timeline: Callable[[], Timeline], troubles: Troubles
@@ -41,7 +40,7 @@ class Shipper:
         start_thread(self._keep_sending, name="duckraft-archive-send", daemon=True)
 
     def flush(self, timeout_s: float) -> Segment:
-        """Return when the archive has all that was acknowledged by now. Raises errors.Error."""
+        """Wait until all commits acknowledged so far are archived, and return the last segment. Raises errors.Error."""
         relay, failures = self.relay, self._troubles.count("send")
         wanted_us, ends_at = self._source.now_us(), time.monotonic() + timeout_s
         wanted: Segment | None = None
@@ -58,7 +57,8 @@ class Shipper:
                 raise OperationalError(
                     FOREIGN, sqlstate="55000", hint="Run BACKUP to start the new timeline now."
                 )
-            self._troubles.raise_after("send", failures + 1)  # One may have begun before.
+            # One failed attempt may have begun before this call.
+            self._troubles.raise_after("send", failures + 1)
             if time.monotonic() > ends_at or self._closed.is_set() or not self._source.sends:
                 raise OperationalError(
                     "the archive does not have the latest commits yet",
@@ -68,7 +68,7 @@ class Shipper:
                 )
 
     def close(self, timeout_s: float) -> None:
-        """End, when the archive has what this node has or the time is up. What is left is sent after a restart."""
+        """Stop once this node's log is archived or the timeout expires. The rest is sent after a restart."""
         relay, failures, ends_at = self.relay, self._troubles.count("send"), time.monotonic() + timeout_s
         if timeout_s:
             relay.is_leaving = True

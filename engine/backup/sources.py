@@ -1,7 +1,7 @@
-"""Where the records of an archive come from: the journal of a cluster, or the logs of an embedded database.
+"""A source supplies an archive's records, from a cluster's Raft log or an embedded database's logs.
 
-Promises: a source gives what is committed, and nothing else. So any node may send what it has, whoever leads.
-Leaves to others: the source of an embedded database (`gateway/services/merged_logs.py`).
+It returns only committed records, so any node may upload what it has, whichever node leads.
+`gateway/services/merged_logs.py` implements the source for embedded databases.
 """
 
 from __future__ import annotations
@@ -24,45 +24,45 @@ _KINDS = {records.Kind[kind.name]: kind for kind in (Kind.COMMIT, Kind.OPERATION
 
 
 class Source(Protocol):
-    """The log of a database, by the positions of its archive."""
+    """A `Source` is a database's log, addressed by archive positions."""
 
     @property
     def sends(self) -> bool:
-        """Whether it is this node's office to keep the archive."""
+        """Return whether this node is responsible for archiving."""
 
     def now_us(self) -> int:
-        """A time behind that of all records so far."""
+        """Return a timestamp later than those of all records so far."""
 
     def beginning(self) -> int:
-        """The position behind which a timeline begins that is made now."""
+        """Return the position after which a timeline created now would begin."""
 
     def pass_by(self, time_us: int) -> None:
-        """All records from now on are of later times."""
+        """Advance the clock, so that all future records have later timestamps than `time_us`."""
 
     def waiting_bytes(self, after: int) -> int:
-        """How much it keeps in memory behind a position, for another node to send."""
+        """Return the size of the log after a position that is held in memory until another node archives it."""
 
     def stretch(self, after: int) -> Stretch:
-        """The records behind a position, or behind a later one if it has lost some. Raises errors.Error."""
+        """Return the records after a position, or after a later one if some are lost. Raises errors.Error."""
 
     def release(self, position: int) -> None:
-        """The records up to a position are kept elsewhere."""
+        """Allow the records up to a position to be discarded, since they are stored elsewhere."""
 
     def start(self) -> int:
-        """A position behind which are all records of what is not applied here yet. Raises errors.Error."""
+        """Return a position before all records of transactions not yet applied here. Raises errors.Error."""
 
     def position_of(self, store: ShardStore, /) -> int:
-        """Up to where a shard has all commits, and no others. The caller holds its mutex."""
+        """Return the position up to which a shard has all commits, and no later ones. The caller holds its mutex."""
 
     def position_of_catalog(self, catalog: Catalog, /) -> int:
-        """The same for the catalog that was saved last. The caller holds the write lock."""
+        """Return the position of the most recently saved catalog. The caller holds the write lock."""
 
     def end(self) -> None:
-        """There is no archive any more."""
+        """Stop retaining records, because archiving was turned off."""
 
 
 class JournalSource:
-    """A `Source` whose positions are the indexes of a journal."""
+    """This `Source` reads the Raft log, and uses its indexes as positions."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
@@ -70,38 +70,33 @@ class JournalSource:
 
     @property
     def sends(self) -> bool:
-        """Whether the node is the primary."""
+        """Return whether this node is the primary."""
         status = self._journal.driver.status()
         return status.leads and self._journal.is_open(status.term)
 
     def now_us(self) -> int:
-        """As of `Source`."""
         return self._journal.clock.next_us()
 
     def beginning(self) -> int:
-        """As of `Source`."""
         return self.start()
 
     def pass_by(self, time_us: int) -> None:
-        """As of `Source`."""
         self._journal.clock.pass_by(time_us)
 
     def waiting_bytes(self, after: int) -> int:
-        """As of `Source`."""
         return self._journal.bytes_after(after)
 
     def stretch(self, after: int) -> Stretch:
-        """As of `Source`."""
         journal, confirmed = self._journal, None
-        with journal.appending:  # All records of earlier times are in the log then.
+        with journal.appending:  # Under this lock, all records with earlier timestamps are in the log.
             time_us = self.now_us()
-        with suppress(OperationalError):  # Another may lead by now, and have acknowledged more.
+        with suppress(OperationalError):  # Another node may lead by now, and have acknowledged more.
             confirmed = journal.barriers.index(_CONFIRM_S) if self.sends else None
         committed = journal.committed
         until_us = time_us if confirmed is not None and confirmed <= committed else 0
         entries = journal.driver.entries_after(after)
         if after < committed and (not after or not entries or entries[0].index > after + 1):
-            after = journal.driver.snapshot().index  # No record goes across it.
+            after = journal.driver.snapshot().index  # No record spans the snapshot index.
         coming = (one.data for one in entries if one.index > committed and one.kind is EntryKind.COMMAND)
         if next_us := next(filter(None, map(records.time_of, coming)), 0):
             until_us = min(until_us, next_us - 1)
@@ -110,28 +105,23 @@ class JournalSource:
         return Stretch(after, last, until_us, _records(entries))
 
     def release(self, position: int) -> None:
-        """As of `Source`."""
         self._journal.archived = position
 
     def start(self) -> int:
-        """As of `Source`."""
         return self._journal.needed_from() - 1
 
     def position_of(self, store: ShardStore) -> int:
-        """As of `Source`."""
         return store.applied
 
     def position_of_catalog(self, catalog: Catalog) -> int:
-        """As of `Source`."""
         return catalog.position
 
     def end(self) -> None:
-        """As of `Source`."""
         self._journal.archived = None
 
 
 def _ends_record(entry: Entry) -> bool:
-    """Whether the next entry is sure to begin one. Who belongs to the cluster may change between two parts."""
+    """Return whether the next entry is certain to begin a record. Membership entries can occur between parts."""
     if entry.kind is EntryKind.COMMAND:
         return records.head_of(entry.data)[0] is not records.Kind.PART
     return entry.kind is EntryKind.EMPTY
@@ -152,7 +142,8 @@ def _records(entries: Sequence[Entry]) -> Iterator[Record]:
 
 def _record(entry: Entry, parts: Sequence[bytes]) -> Iterator[Record]:
     kind, transaction = records.head_of(entry.data)
-    if kind is records.Kind.ABORT:  # It may end the parts of another record, whose last entry was refused.
+    # An ABORT may follow the parts of another record whose last entry was rejected.
+    if kind is records.Kind.ABORT:
         yield entry.index, 0, Kind.ABORT, transaction, ()
     elif kind is records.Kind.CATALOG:
         record = records.decode(entry.data, parts)

@@ -1,4 +1,4 @@
-"""What goes wrong in threads that nobody waits for, and that try again by themselves."""
+"""This module tracks the errors of background threads that retry on their own."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ log = logging.getLogger("duckraft.archive")
 
 
 class Troubles:
-    """The last error of each kind of work, until that succeeds again. Each is logged when it begins and ends."""
+    """This holds the last error of each kind of work until it succeeds again, and logs failure and recovery."""
 
     def __init__(self) -> None:
         self._errors: dict[str, Error] = {}
@@ -21,12 +21,12 @@ class Troubles:
 
     @property
     def text(self) -> str:
-        """All that are there now; empty if all is well."""
+        """Return the messages of all current errors, or an empty string."""
         return "; ".join(dict.fromkeys(error.message for error in list(self._errors.values())))
 
     @contextmanager
     def noted(self, work: str) -> Iterator[None]:
-        """Errors of the block end here."""
+        """Record and suppress any exception of the block, or clear the recorded error on success."""
         try:
             yield
         except Exception as error:
@@ -40,14 +40,14 @@ class Troubles:
                 log.info("archive (%s): recovered", work)
 
     def has(self, work: str) -> bool:
-        """Whether its last try has failed."""
+        """Return whether the last attempt at this kind of work failed."""
         return work in self._errors
 
     def count(self, work: str) -> int:
-        """How often it has failed."""
+        """Return how often this kind of work has failed."""
         return self._counts[work]
 
     def raise_after(self, work: str, count: int) -> None:
-        """Raise what is wrong with it, if it has failed more often than that."""
+        """Raise the current error of this kind of work if it has failed more than `count` times."""
         if self._counts[work] > count and (error := self._errors.get(work)) is not None:
             raise type(error)(error.message, sqlstate=error.sqlstate, hint=error.hint, detail=error.detail)

@@ -1,8 +1,9 @@
-"""VERIFY BACKUP: a base backup and the log behind it are restored, opened, and compared with the running database.
+"""VERIFY BACKUP restores a base backup and the WAL after it, and compares the result with the running database.
 
-Promises: every piece and segment that the restore needs is read and checked. The rows of both databases are compared
-as of one position of the log, while commits go on. Of a difference only numbers of rows are told.
-Leaves to others: what a checksum covers (`storage/checksum.py`); tables over groups, which have archives of their own.
+Every piece and segment that the restore needs is read and checked. The databases are compared at one log position while
+commits continue. A mismatch reveals only row counts.
+
+`storage/checksum.py` defines the checksums. Distributed tables have their own archives and are not verified.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _SHOWN = 20
 
 
 def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup: str | None) -> Verification:
-    """As `Backups.verify`. own: the timelines of the database, the current one last. Raises errors.Error."""
+    """Implement `Backups.verify`. `own` lists the database's timelines, the current one last. Raises errors.Error."""
     timeline, base = _named(own, backup)
     position, expected = None, None
     if timeline == own[-1]:
@@ -68,7 +69,7 @@ def _named(own: Sequence[Timeline], backup: str | None) -> tuple[Timeline, BaseB
 
 
 def _running(gateway: Gateway, archiver: Archiver) -> tuple[int, Checksums]:
-    """The checksums of the running database, and the position of the log that they are of."""
+    """Return a log position and the running database's checksums at that position."""
     cluster = gateway.cluster
     if cluster is not None:
         own = cluster.own_checksums()
@@ -85,7 +86,7 @@ def _checksums(moment: Moment) -> Checksums:
 
 
 def _unsettled(catalog: Catalog) -> set[str]:
-    """The folded names of tables whose definitions were being changed: opening a database finishes or undoes that."""
+    """Return the lowercase names of tables with DDL in progress, which recovery will finish or roll back."""
     names = set() if catalog.uncommitted is None else set(locked_names(catalog))
     for _, name in catalog.tables:
         if name.endswith(REPLACEMENT):

@@ -1,8 +1,7 @@
-"""Rules: conditions on system tables, and for how long each must be true until its alert fires.
+"""An alert rule is a condition on system tables, and the time for which it must be true before the alert fires.
 
-Promises: an `AlertRules` is immutable; the catalog keeps it, so rules are as durable as tables, and on every node.
-Leaves to others: those that every database has (`monitoring/alerts/builtin.py`), whether a condition can be run
-(`monitoring/alerts/conditions.py`).
+`AlertRules` is immutable and stored in the catalog, so rules are durable and replicated like tables.
+`monitoring/alerts/builtin.py` defines the built-in rules, and `monitoring/alerts/conditions.py` validates conditions.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from ..lazy import dataclass
 
 
 class Level(StrEnum):
-    """How bad it is when an alert fires."""
+    """The level is an alert's severity."""
 
     INFO = "info"
     WARNING = "warning"
@@ -25,12 +24,12 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class AlertRule:
-    """A rule. name: without regard to case.
+    """This is one alert rule. Its `name` is case-insensitive.
 
-    condition: an SQL expression; what is not true, such as NULL, is fine. for_ms: how long it must be true. message:
-    what that means, for people, with `{value}` for what the condition compares; empty for the condition itself. owner:
-    the role with whose rights the condition is looked at; `public` for a client that needed none; empty for the program
-    that embeds the database, and for built-in rules.
+    - `condition` is an SQL expression that must be true for `for_ms`. NULL counts as false.
+    - `message` may contain `{value}` for the compared value. If it is empty, the condition is shown.
+    - `owner` is the role whose privileges the condition runs with. It is `public` for an anonymous client, and empty
+      for the embedding program and built-in rules.
     """
 
     name: str
@@ -42,17 +41,17 @@ class AlertRule:
 
     @property
     def key(self) -> str:
-        """The name under which it is found."""
+        """Return the lowercase name by which the rule is looked up."""
         return self.name.lower()
 
 
 @dataclass(frozen=True, slots=True)
 class AlertRules:
-    """What differs from the built-in rules.
+    """This records how a database's alerts differ from the built-in rules.
 
-    defined: rules that somebody made, and built-in ones as they were altered. dropped: keys of built-in ones that are
-    not wanted. silenced: by key, until when nothing is told, in seconds since 1970. webhook: the URL that is told;
-    empty for none. A cluster has a setting for it instead.
+    `defined` has the custom rules and the altered built-in ones, and `dropped` the keys of dropped built-in rules.
+    `silenced` has the Unix time at which each silence ends. `webhook` is the notification URL or empty; a cluster uses
+    a setting instead.
     """
 
     defined: tuple[AlertRule, ...] = ()
@@ -61,36 +60,36 @@ class AlertRules:
     webhook: str = ""
 
     def in_force(self, built_in: Iterable[AlertRule]) -> dict[str, AlertRule]:
-        """The rules that are looked at, by key: the built-in ones first, then in the order in which they were made."""
+        """Return the active rules by key: the built-in ones first, then the others in order of creation."""
         found = {rule.key: rule for rule in built_in if rule.key not in self.dropped}
         return found | {rule.key: rule for rule in self.defined}
 
     def silenced_until(self, key: str) -> int | None:
-        """Until when nothing is told of an alert, in seconds since 1970; that may be over. None if it never was so."""
+        """Return the Unix time at which an alert's silence ends or ended, or None if it has none."""
         return dict(self.silenced).get(key)
 
     def with_rule(self, rule: AlertRule) -> AlertRules:
-        """These with a rule added, or put in the place of the one of its name."""
+        """Add a rule, or replace the rule of the same name."""
         known = {each.key: each for each in self.defined} | {rule.key: rule}
         return replace(self, defined=tuple(known.values()), dropped=self.dropped - {rule.key})
 
     def without_rule(self, key: str, *, is_built_in: bool) -> AlertRules:
-        """These without a rule."""
+        """Remove a rule and its silence."""
         return replace(
             self.with_first(key), dropped=self.dropped | {key} if is_built_in else self.dropped
         ).with_silence(key, None)
 
     def with_first(self, key: str) -> AlertRules:
-        """These with a built-in rule as it was at first."""
+        """Reset a built-in rule to its default."""
         kept = tuple(rule for rule in self.defined if rule.key != key)
         return replace(self, defined=kept, dropped=self.dropped - {key})
 
     def with_owners(self, owners: Mapping[str, str]) -> AlertRules:
-        """These with other names of their owners, where `owners` has one by that of before."""
+        """Rename the rules' owners according to `owners`, which maps old names to new ones."""
         changed = (replace(rule, owner=owners.get(rule.owner.lower(), rule.owner)) for rule in self.defined)
         return replace(self, defined=tuple(changed))
 
     def with_silence(self, key: str, until: int | None) -> AlertRules:
-        """These with an alert silenced until then; None: no longer."""
+        """Silence an alert until a Unix time, or end its silence with None."""
         kept = {known: ends for known, ends in self.silenced if known != key}
         return replace(self, silenced=tuple((kept if until is None else kept | {key: until}).items()))

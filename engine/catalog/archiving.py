@@ -1,4 +1,4 @@
-"""Where a database keeps its archive, and for how long. In the catalog, so that all nodes know it, and a restart."""
+"""The archive settings are stored in the catalog, so that they reach all nodes and survive restarts."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ _DAY_S = 86_400.0
 
 @dataclass(frozen=True, slots=True)
 class ArchiveSettings:
-    """location: a directory or a URL; empty for no archive. timeline: the folder there that this database writes to.
+    """These settings configure a database's archive.
 
-    key_file: with whose content all is encrypted; empty for none. backup_interval_s: between two base backups.
-    capture: the tables whose old and new rows are logged for subscribers (`capture.py`).
+    `location` is a directory or URL, or empty for no archive. `timeline` is the folder there that this database writes
+    to. `key_file` holds the encryption key, or is empty for no encryption. `backup_interval_s` is the time between base
+    backups. `capture` lists the tables whose old and new rows are logged for subscribers (`capture.py`).
     """
 
     location: str = ""

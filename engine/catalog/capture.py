@@ -1,8 +1,8 @@
-"""Whose old and new rows are captured, and for whom.
+"""This module determines which tables have their old and new rows captured.
 
-- For subscribers, if `ArchiveSettings.capture` names the table. The rows go into the WAL.
-- For an incremental view, while it has a *delta table* for the table. The rows are appended there. The link is the
-  delta table's name, so a replication group needs to know nothing about views.
+- Rows are captured in the WAL for subscribers if `ArchiveSettings.capture` names the table.
+- Rows are appended to a *delta table* while an incremental view has one for the table. The link is the delta table's
+  name, so a replication group needs to know nothing about views.
 
 Both change only under the exclusive catalog lock, so a transaction captures all its writes to a table or none.
 """
@@ -24,24 +24,24 @@ if TYPE_CHECKING:
 Key = tuple[str, str]
 
 SCHEMA = "pg_incremental"
-"""Of the tables that store incremental views. Clients of PostgreSQL hide schemas with this prefix."""
+"""This schema holds the storage of incremental views. PostgreSQL clients hide schemas with this prefix."""
 DELTA_COLUMNS = (Column("delta id", "BIGINT"), Column("delta weight", "BIGINT"))
-"""Those before the captured ones: the `delta_id` of the transaction, and how often it has added the row, or removed."""
+"""These precede the captured columns: the transaction's `delta_id`, and how often it added or removed the row."""
 DECISIONS_TABLE = ("main", "group_decisions")
 PREPARED_TABLE = ("duckraft", "prepared")
-"""Their captured rows name distributed transactions, where these are decided and where their other parts commit."""
+"""Captured rows of these tables identify a distributed transaction in its deciding group and in the other groups."""
 
 
 @dataclass(frozen=True, slots=True)
 class Capture:
-    """That of one table. deltas: local tables."""
+    """This says where a table's changed rows go: to the WAL if `is_streamed`, and to the local tables in `deltas`."""
 
     is_streamed: bool
     deltas: tuple[Table, ...]
 
 
 def capture_of(catalog: Catalog, table: Table) -> Capture | None:
-    """None if nobody wants the rows of this local table."""
+    """Return how a local table is captured, or None if it is not."""
     if catalog.table(*table.key) is None:
         return None
     deltas = tuple(
@@ -57,20 +57,20 @@ def capture_of(catalog: Catalog, table: Table) -> Capture | None:
 
 
 def is_streamed(catalog: Catalog, key: Key) -> bool:
-    """Whether the WAL gets a table's rows. A standby logs only what it replays."""
+    """Return whether a table's changed rows are written to the WAL. A standby logs only what it replays."""
     keys = streamed_keys(catalog.archive.capture)
     return catalog.standby is None and (key in keys or (key == DECISIONS_TABLE and bool(keys)))
 
 
 @lru_cache(16)
 def streamed_keys(setting: str) -> frozenset[Key]:
-    """The tables in a value of `ArchiveSettings.capture`. Raises ProgrammingError."""
+    """Parse a value of `ArchiveSettings.capture` into table keys. Raises ProgrammingError."""
     names = [[part.lower() for part in ("main", *name)] for name in parse_names(setting)]
     return frozenset((name[-2], name[-1]) for name in names)
 
 
 def capture_setting(keys: Iterable[Key]) -> str:
-    """The value of `ArchiveSettings.capture` for these tables."""
+    """Format table keys as a value of `ArchiveSettings.capture`."""
     return ", ".join(map(written, sorted(keys)))
 
 
@@ -84,17 +84,17 @@ def rollups_of(catalog: Catalog, key: Key) -> dict[Key, TableOptions]:
 
 
 def delta_name(owner: str, key: Key) -> str:
-    """That of a view's delta table for a table. owner: a `digest` that stands for the view."""
+    """Return the name of a view's delta table for a base table. `owner` is a `digest` that identifies the view."""
     return f"delta_{owner}_{digest(key)}"
 
 
 def delta_columns(delta: Table) -> tuple[Column, ...]:
-    """The captured columns of a delta table."""
+    """Return the captured columns of a delta table."""
     return delta.columns[len(DELTA_COLUMNS) :]
 
 
 def files_avoided(catalog: Catalog, schema: str) -> set[int]:
-    """Those that a new table of a schema must not use.
+    """Return the shard files that a new table in this schema must not use.
 
     States and deltas get a shard file of their own, so that reading them flushes no other table's writes.
     """
@@ -105,13 +105,13 @@ def files_avoided(catalog: Catalog, schema: str) -> set[int]:
 
 
 def delta_id(transaction: str) -> int:
-    """The number that all deltas of one commit have. transaction: its id in the WAL."""
+    """Return the number that all deltas of one commit share, derived from the transaction's id in the WAL."""
     return int(digest(transaction), 16) >> 1
 
 
 def digest(value: object) -> str:
-    """Sixteen hexadecimal digits for a value that consists of strings, numbers, tuples and lists."""
-    from hashlib import blake2b  # Late: OpenSSL comes with it.
+    """Hash a value made of strings, numbers, tuples and lists to sixteen hexadecimal digits."""
+    from hashlib import blake2b  # Imported lazily: it loads OpenSSL.
 
     return blake2b(ascii(value).encode(), digest_size=8).hexdigest()
 

@@ -1,18 +1,18 @@
-"""The catalog in force, and the one that was saved last, which is ahead of it while shards change.
+"""This module tracks the current catalog and the last saved one, which is ahead while shards apply DDL.
 
-A change that several shards make is noted before the first of them commits. Until it is concluded, what is saved says
-how to finish it, and what is in force is still what was:
+Multi-shard DDL is saved before the first shard commits it. Until it is concluded, the saved catalog says how to finish
+it (`Catalog.pending`), while statements still use the old one:
 
-                  in force    saved
-    publish(c)    c           c
-    note(c)       as before   c
-    conclude(c)   c           c, or what was noted if it cannot be saved
-    amend(f)      f(it)       f(it), of each
+                  current       saved
+    publish(c)    c             c
+    note(c)       unchanged     c
+    conclude(c)   c             c, or unchanged if saving fails
+    amend(f)      f(current)    f(saved)
 
-Promises: what cannot be saved does not come into force, but with `conclude`: opening the database again comes to the
-same. Of a standby's catalog nothing but the archive is changed, except by `keep`.
-Leaves to others: the file (`store.py`), what is to be finished (`pending` of a `Catalog`), and that no two changes
-overlap: whoever calls one of the methods holds the gateway's write lock.
+A catalog that cannot be saved does not become current, except through `conclude`, where recovery would reach the same
+result. In a standby, only `keep` may change anything other than the archive settings.
+
+Callers must hold the gateway's write lock. `store.py` writes the file.
 """
 
 from __future__ import annotations
@@ -30,39 +30,39 @@ from .standby import takes_no_changes
 from .store import CatalogStore, MemoryCatalogStore
 
 MAKER: ContextVar[str] = ContextVar("maker", default="")
-"""The role that owns what the running statement makes; empty where that belongs to the superusers."""
+"""This role owns the objects that the running statement creates. An empty name stands for the superusers."""
 
 
 class Catalogs:
-    """Those of one database. All methods raise errors.Error if the catalog cannot be saved, but for `conclude`."""
+    """This holds a database's catalogs. All methods except `conclude` raise errors.Error if saving fails."""
 
     def __init__(self, store: CatalogStore | MemoryCatalogStore, catalog: Catalog) -> None:
         self._store = store
         self.in_force = catalog
-        """What statements go by. Only this class sets it."""
+        """Statements use this catalog. Only this class sets it."""
         self._noted: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
-        """Called when other roles have come into force than there were; must not block."""
+        """This is called when the roles change. Like the next three callbacks, it must not block."""
         self.on_archive: Callable[[], None] = lambda: None
-        """The same for other settings of the archive."""
+        """This is called when the archive settings change."""
         self.on_options: Callable[[], None] = lambda: None
-        """The same for table options that may have been changed or committed."""
+        """This is called when table options may have been changed or committed."""
         self.on_tables: Callable[[], None] = lambda: None
-        """The same for other definitions of tables."""
+        """This is called when table definitions change."""
         self.saving: Callable[[Catalog], AbstractContextManager[object]] = nullcontext
-        """Gives what is held while a catalog is saved."""
+        """This returns a context manager that is held while a catalog is saved."""
         self.uncommitted_version = 0
-        """The version of the last catalog in force that had something uncommitted."""
+        """This is the version of the most recent catalog that contained uncommitted DDL."""
         self._watch: Callable[[Catalog], Catalog] | None = None
 
     @property
     def noted(self) -> Catalog | None:
-        """What was saved ahead of that."""
+        """Return the catalog that was saved ahead of the current one, or None."""
         return self._noted
 
     @contextmanager
     def watched(self, watch: Callable[[Catalog], Catalog]) -> Iterator[None]:
-        """While the block runs, `watch` gets each new catalog before it is saved, and gives what is saved for it."""
+        """Within the block, pass each new catalog through `watch`, and save what it returns."""
         self._watch = watch
         try:
             yield
@@ -70,27 +70,27 @@ class Catalogs:
             self._watch = None
 
     def publish(self, catalog: Catalog) -> None:
-        """Save a catalog, then put it in force. What was noted is given up."""
+        """Save a catalog and make it current, discarding any catalog that was saved ahead."""
         interruption.decide()
         catalog = self._following(catalog)
         self._save(catalog)
         self.adopt(catalog)
 
     def note(self, catalog: Catalog) -> None:
-        """Save a catalog ahead of the change that it tells of."""
+        """Save a catalog ahead of the DDL that it describes, without making it current."""
         interruption.decide()
         noted = self._following(catalog)
         self._save(noted)
         self._noted = noted
 
     def conclude(self, catalog: Catalog) -> None:
-        """Put a catalog in force after the change that was noted for it, which all shards have made. Never raises."""
+        """Make a catalog current after all shards have applied its pending DDL. This never raises."""
         self.adopt(self._following(catalog))
         with suppress(Error):
             self._save(self.in_force)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
-        """Make a change that lasts whatever becomes of one that was noted."""
+        """Apply a change that persists whether or not the pending DDL completes."""
         interruption.decide()
         noted = None if self._noted is None else amended(self._noted)
         catalog = amended(self.in_force)
@@ -98,7 +98,7 @@ class Catalogs:
         self.in_force, self._noted = catalog, noted
 
     def adopt(self, catalog: Catalog) -> None:
-        """Put a catalog in force that is saved already."""
+        """Make an already saved catalog current."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
         before, self.in_force, self._noted = self.in_force, catalog, None
@@ -112,7 +112,7 @@ class Catalogs:
             self.on_tables()
 
     def keep(self, catalog: Catalog) -> None:
-        """Save a catalog just as it is, also in a standby. It counts as noted until one is adopted."""
+        """Save a catalog unchanged, even in a standby. It counts as saved ahead until a catalog is adopted."""
         with self.saving(catalog):
             self._store.save(catalog)
         self._noted = catalog
@@ -125,6 +125,6 @@ class Catalogs:
             self._store.save(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
-        """A catalog with the owners and grants that it takes over from the one in force."""
+        """Return a new catalog with the owners and grants that it inherits from the current one."""
         following = with_dependents(catalog, self.in_force, MAKER.get())
         return following if self._watch is None else self._watch(following)

@@ -1,9 +1,10 @@
-"""The catalog as JSON values: what the catalog file holds, and what one node will tell another.
+"""This module converts the catalog to and from JSON, for the catalog file and for other nodes.
 
-Promises: `catalog_from_json(catalog_to_json(c)) == c`. Reading takes nothing on trust: a value that is missing, of the
-wrong type or unknown raises MalformedCatalogError, never anything else. What earlier formats did not have may be
-missing. Dataclasses are encoded by their type hints; msgspec would add its import to the start of every program.
-Leaves to others: checksums, format numbers and files (`store.py`); the JSON of a strategy (`sharding`).
+`catalog_from_json(catalog_to_json(c)) == c` always holds. Decoding validates everything: a missing, mistyped or unknown
+value raises only MalformedCatalogError. Fields that earlier formats lacked may be missing. Dataclasses are encoded by
+their type hints, since importing msgspec would slow every program's startup.
+
+`store.py` handles checksums, format numbers and files, and the strategies in `sharding` encode themselves.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ _SPARSE: dict[type, tuple[str, ...]] = {
         "sort_key",
     ),
 }
-"""These fields are left out while they are empty, so that the file stays one of an earlier format."""
+"""These fields are omitted while they are empty, so that the file stays in an earlier format."""
 _ADDED: dict[type, tuple[str, ...]] = {
     ForeignKey: ("on_delete", "on_update"),
     Layout: ("is_rewrite",),
@@ -102,7 +103,7 @@ def catalog_pieces(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[tu
 
 
 def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
-    """A JSON object from which `catalog_from_json` makes an equal catalog."""
+    """Encode a catalog as a JSON object."""
     optional = {
         "alerts": catalog.alerts != AlertRules() and _alerts_to_json(catalog.alerts),
         "position": catalog.position,
@@ -132,7 +133,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
 
 
 def catalog_from_json(value: Any) -> Catalog:
-    """The catalog that `catalog_to_json` wrote. Raises MalformedCatalogError."""
+    """Decode the output of `catalog_to_json`. Raises MalformedCatalogError."""
     tables = [table_from_json(table) for table in _field(value, "tables", list)]
     return Catalog(
         database_id=_field(value, "database_id", str),
@@ -221,7 +222,7 @@ def _from_json(kind: Any, value: Any) -> Any:
         return value
     if kind is Table:
         return table_from_json(value)
-    if isinstance(kind, UnionType):  # An optional field.
+    if isinstance(kind, UnionType):  # The field is optional.
         return None if value is None else _from_json(get_args(kind)[0], value)
     if isinstance(value, dict) and is_dataclass(kind):
         return _object_from_json(kind, value)
@@ -237,7 +238,7 @@ def _from_json(kind: Any, value: Any) -> Any:
 
 
 def _object_from_json(kind: Any, value: dict[str, Any], **decoded: Any) -> Any:
-    """Make a dataclass of a JSON object, and of the fields that the caller has decoded."""
+    """Build a dataclass from a JSON object and the fields that the caller has already decoded."""
     optional = _SPARSE.get(kind, ()) + _ADDED.get(kind, ())
     for name, inner in _kinds_in(kind).items():
         if name not in decoded and (name in value or name not in optional):
@@ -287,14 +288,14 @@ def _alerts_from_json(value: Any) -> AlertRules:
 
 
 def table_to_json(table: Table) -> dict[str, Any]:
-    """A JSON object from which `table_from_json` makes an equal table."""
+    """Encode a table as a JSON object."""
     return dict(_to_json(table))
 
 
 def table_from_json(value: Any) -> Table:
-    """The table that `table_to_json` wrote. Raises MalformedCatalogError."""
+    """Decode the output of `table_to_json`. Raises MalformedCatalogError."""
     name = _field(value, "name", str)
-    from ..sharding import from_json as strategy_from_json  # Late: without tables there are no strategies.
+    from ..sharding import from_json as strategy_from_json  # Imported lazily: only tables need it.
 
     try:
         strategy = strategy_from_json(_field(value, "strategy", dict))
@@ -307,7 +308,7 @@ def table_from_json(value: Any) -> Table:
 def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _to_json(one.change)}
-    # Format 8 does not tell who has placed a table. Somebody may have, so it is the others that say so.
+    # Format 8 does not record whether a user placed a table, so pinned is the default and other tables are marked.
     pinned = {} if one.table.is_pinned else {"is_free": True}
     table = table_to_json(replace(one.table, is_pinned=False))
     return {"table": table, "groups": list(one.groups), **made_by, **change, **pinned}
@@ -338,17 +339,17 @@ def _pending_from_json(value: Any) -> PendingChange:
 
 
 def _flag(value: Any, name: str) -> bool:
-    """The field `name` of a JSON object, a truth; none is false."""
+    """Return a Boolean field of a JSON object, or False if it is missing."""
     return name in value and _field(value, name, bool)
 
 
 def _list_if_there(value: Any, name: str) -> list[Any]:
-    """The field `name` of a JSON object, an array; none is an empty one."""
+    """Return an array field of a JSON object, or an empty list if it is missing."""
     return _field(value, name, list) if isinstance(value, dict) and name in value else []
 
 
 def _field(value: Any, name: str, kind: type[_T]) -> _T:
-    """The field `name` of a JSON object, which must be of this type."""
+    """Return a required field of a JSON object, after checking its type."""
     if not isinstance(value, dict):
         raise MalformedCatalogError(f'expected an object with "{name}", found {value!r}')
     found: Any = value.get(name)

@@ -1,4 +1,4 @@
-"""Which tables are co-located: equal keys on the same shard, so that a join on the key needs no row to move."""
+"""Tables are co-located if equal keys are on the same shard, so that a join on the key moves no rows."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 @lru_cache(maxsize=4096)
 def colocated(one: Table, other: Table) -> bool:
-    """Whether equal keys of two different tables always live on the same shard, whatever the columns are called.
+    """Return whether two different tables always store equal keys on the same shard.
 
-    Key columns correspond by their order in the shard keys. Reference and spread tables have no key and never count.
+    Key columns correspond by position, not by name. Reference and spread tables have no key and are never co-located.
     """
     if one is other or not one.shard_key or one.placements != other.placements:
         return False
@@ -29,7 +29,7 @@ def colocation_key(table: Table) -> object:
 
 
 def are_alike(one: Strategy, other: Strategy) -> bool:
-    """Whether two strategies differ in nothing but the names of their key columns."""
+    """Return whether two strategies differ only in the names of their key columns."""
     return _without_names(one) == _without_names(other)
 
 

@@ -7,11 +7,12 @@ from ..lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class LocalDeclaration:
-    """How a key that contains the shard key was declared, so that it can be shown as DuckDB would show it.
+    """This records how a key that contains the shard key was declared, so that it can be shown as DuckDB would.
 
-    is_named: whether the user chose its name; otherwise the name follows the table and the columns. is_inline: whether
-    it is part of its column's definition. checks_before, not_nulls_before: how many such constraints precede it.
-    implied_not_null: the positions in the key of the columns that are NOT NULL only because it is the primary key.
+    - `is_named` means that the user chose its name, which is otherwise derived from the table and columns.
+    - `is_inline` means that it is part of its column's definition.
+    - `checks_before` and `not_nulls_before` count the constraints of those kinds that precede it.
+    - `implied_not_null` has the key positions of columns that are NOT NULL only because this is the primary key.
     """
 
     is_named: bool = True
@@ -23,10 +24,10 @@ class LocalDeclaration:
 
 @dataclass(frozen=True, slots=True)
 class TableIndex:
-    """An index that exists only in the catalog. A unique one also has a `UniqueKey` of the same name.
+    """This index exists only in the catalog. A unique index also has a `UniqueKey` of the same name.
 
-    columns: an empty name for each part that is an expression. definition: what follows the table's name in its CREATE
-    INDEX, as DuckDB writes it, without a WHERE clause.
+    `columns` has an empty name for each expression. `definition` is what follows the table's name in CREATE INDEX, as
+    DuckDB writes it, without a WHERE clause.
     """
 
     name: str

@@ -1,8 +1,7 @@
-"""From the clauses of CREATE TABLE to a strategy and placements.
+"""This module derives a sharding strategy and placements from the clauses of CREATE TABLE.
 
-Promises: a table that comes out can be loaded and routed; what the clauses cannot mean is refused with the reason and
-the position. Values inside clauses are evaluated by the caller's DuckDB, with the type of the key column.
-Leaves to others: making the table (`commands/ddl/tables.py`).
+The resulting table can always be loaded and routed. Invalid clauses are rejected with a reason and a position. The
+caller's DuckDB evaluates values in the clauses, with the key column's type. `commands/ddl/tables.py` creates the table.
 """
 
 from __future__ import annotations
@@ -30,12 +29,12 @@ from .colocation import are_alike
 from .model import REFERENCE_SHARD, Catalog, Table
 
 Evaluate = Callable[[str, str], Any]
-"""(SQL expression, DuckDB type) → its value, cast to the type."""
+"""This function evaluates an SQL expression and casts it to a DuckDB type."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForeignKey:
-    """A foreign key: its columns, the name of the table it refers to (in the same schema), and that one's columns."""
+    """A foreign key maps columns to those of a parent table in the same schema."""
 
     columns: tuple[str, ...]
     parent: str
@@ -44,9 +43,10 @@ class ForeignKey:
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """The columns and the keys of a table, as DuckDB found them. keys: of PRIMARY KEY and UNIQUE constraints.
+    """A shape holds a table's columns and keys as DuckDB resolved them.
 
-    generated: the names of the generated columns. collations: of columns that come from a query, by name.
+    `keys` are the PRIMARY KEY and UNIQUE constraints, and `generated` names the generated columns. `collations` lists,
+    by name, the collations of columns that come from a query.
     """
 
     columns: tuple[Column, ...]
@@ -56,15 +56,15 @@ class Shape:
     generated: tuple[str, ...] = ()
     collations: tuple[tuple[str, str], ...] = ()
     has_states: bool = False
-    """Whether columns hold states of aggregates; they have the types of the values in these."""
+    """This is true if some columns hold aggregate states. They are listed with the types of the states' values."""
     pattern: str | None = None
-    """For a new table with such columns, a query that has them."""
+    """For a new table with aggregate states, this is a query that has the same columns."""
 
 
 def strategy_for(
     clause: ShardClause, shape: Shape, default_shards: int, other: Table | None, evaluate: Evaluate
 ) -> Strategy:
-    """The strategy that the clauses mean. other: the table that COLOCATE WITH names.
+    """Return the strategy that the clauses specify. `other` is the table that COLOCATE WITH names.
 
     Raises ProgrammingError or NotSupportedError.
     """
@@ -102,11 +102,11 @@ def placements_for(
     beside: Sequence[Table] = (),
     avoided: Collection[int] = (),
 ) -> tuple[int, ...]:
-    """Where the shards of a new table go: to those of a table with a like strategy, or else to the lowest there are.
+    """Place a new table on the shards of a table with a matching strategy, or else on the lowest-numbered shards.
 
-    beside: the tables that come before those of the catalog, the most wanted first: the one that COLOCATE WITH names,
-    those that foreign keys refer to. avoided: shards of the database that must not be used; a table that has one of
-    them is passed over. A reference table has no choice.
+    `beside` lists tables to try before the catalog's, in order of preference: the COLOCATE WITH table, then foreign key
+    parents. Shards in `avoided` are never used, so tables on them are skipped. A reference table always goes to the
+    reference shard.
     """
     if strategy.kind == "reference":
         return (REFERENCE_SHARD,)
@@ -122,21 +122,21 @@ def placements_for(
 
 
 def with_renamed_key(strategy: Strategy, old: str, new: str) -> Strategy:
-    """The strategy of a table of which this column got another name."""
+    """Return a table's strategy after one of its columns is renamed."""
     kind = next((column.type for column in strategy.key if column.name.lower() == old.lower()), None)
     return strategy if kind is None else with_key_column(strategy, old, KeyColumn(new, kind))
 
 
 def with_key_column(strategy: Strategy, name: str, new: KeyColumn) -> Strategy:
-    """A strategy with another column in the place of one of its key."""
+    """Return a strategy with one key column replaced."""
     key = [new if column.name.lower() == name.lower() else column for column in strategy.key]
     return from_json({**strategy.to_json(), "key": [[column.name, column.type] for column in key]})
 
 
 def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
-    """Raise NotSupportedError unless every unique key decides on the shard.
+    """Raise NotSupportedError unless every unique key contains the shard key.
 
-    For the keys that DuckDB enforces on each shard.
+    This applies to the keys that DuckDB enforces on each shard.
     """
     if strategy.kind == "reference":
         return
@@ -153,7 +153,7 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
 
 
 def _default(shape: Shape, shards: int) -> Strategy:
-    """Without a clause: by hash of the primary key, or evenly where there is none."""
+    """Return the default strategy: a hash of the primary key, or round robin without one."""
     types = {column.name.lower(): column for column in shape.columns}
     key = tuple(KeyColumn(types[name.lower()].name, types[name.lower()].type) for name in shape.primary_key)
     return HashStrategy(key, shards) if key else SpreadStrategy(shards)
@@ -161,7 +161,7 @@ def _default(shape: Shape, shards: int) -> Strategy:
 
 def _directory(clause: ShardClause, key: tuple[KeyColumn, ...], evaluate: Evaluate) -> DirectoryStrategy:
     if len(key) != 1:
-        return DirectoryStrategy(key, 1, (), 0)  # It says itself why several columns cannot be.
+        return DirectoryStrategy(key, 1, (), 0)  # The constructor raises the error for several columns.
     kind = key[0].type
     entries = tuple(
         (evaluate(value, kind), entry.shard) for entry in clause.entries for value in entry.values
@@ -174,7 +174,7 @@ def _directory(clause: ShardClause, key: tuple[KeyColumn, ...], evaluate: Evalua
 
 
 def _like(other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: Shape) -> Strategy:
-    """The strategy of the table that COLOCATE WITH names, for this table's key."""
+    """Return the strategy of the COLOCATE WITH table, applied to this table's key."""
     if not other.shard_key:
         raise ProgrammingError(
             f'cannot co-locate with "{other.name}": it has no shard key',

@@ -9,10 +9,10 @@ from .model import Catalog
 
 
 def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catalog:
-    """Return the successor of `before` with the owners, grants and options of the objects that it has.
+    """Return `catalog`, the successor of `before`, with owners, grants and options updated to match its objects.
 
-    What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
-    what is new, and whose default privileges it gets; empty where no statement has made it.
+    A change that removes one object and adds another of the same kind is a rename. The role `maker` owns new objects
+    and supplies their default privileges; it is empty if no statement created them.
     """
     access = catalog.access
     if not (

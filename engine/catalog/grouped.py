@@ -1,4 +1,4 @@
-"""The tables whose shards are groups, as the planner sees them: what a group has of a table is one shard."""
+"""This module presents distributed tables to the planner and executor, with each replication group as one shard."""
 
 from __future__ import annotations
 
@@ -15,37 +15,37 @@ if TYPE_CHECKING:
     from ..sharding.strategy import KeyColumn, Predicates, Value
 
 _FIRST_GROUP = 1 << 20
-"""The placement of the first replication group. No shard file has such a number."""
+"""This is the placement number of the first replication group. No shard file has such a number."""
 
 
 @dataclass(frozen=True, slots=True)
 class ByGroup:
-    """A strategy whose parts are dealt out to groups. numbers: for each part, that of its group among the table's."""
+    """This strategy assigns another strategy's parts to groups. `numbers` has the group index of each part."""
 
     parts: Strategy
     numbers: tuple[int, ...]
 
     @property
     def kind(self) -> str:
-        """That of the strategy which makes the parts."""
+        """Return the kind of the underlying strategy."""
         return self.parts.kind
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """The key columns."""
+        """Return the shard key columns."""
         return self.parts.key
 
     @property
     def shard_count(self) -> int:
-        """How many groups there are."""
+        """Return the number of groups."""
         return max(self.numbers) + 1
 
     def shard_of(self, values: Sequence[Value]) -> int:
-        """The number of the group that has this key."""
+        """Return the index of the group that stores a key."""
         return self.numbers[self.parts.shard_of(values)]
 
     def shard_sql(self, columns: Sequence[str]) -> str:
-        """The same as an expression."""
+        """Return an SQL expression for the index of a row's group."""
         part, count = self.parts.shard_sql(columns), self.shard_count
         if self.numbers == tuple(range(len(self.numbers))):
             return part
@@ -54,27 +54,28 @@ class ByGroup:
         return f"system.main.list_extract({list(self.numbers)}::INTEGER[], {part} + 1)"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
-        """The numbers of the groups that can have a row for which all of these hold."""
+        """Return the indexes of the groups that can have rows matching all predicates."""
         return frozenset(self.numbers[part] for part in self.parts.shards_for(predicates))
 
     def clause(self) -> str:
-        """The clause that makes the parts."""
+        """Return the sharding clause of the underlying strategy."""
         return self.parts.clause()
 
     def describe_shard(self, shard: int) -> str:
-        """What a group has, for people."""
+        """Return a readable description of the rows that a group stores."""
         mine = [part for part, number in enumerate(self.numbers) if number == shard]
         return self.parts.describe_shard(mine[0]) if len(mine) == 1 else f"{len(mine)} parts"
 
     def to_json(self) -> dict[str, Any]:
-        """Equal only for what deals out equal keys in the same way."""
+        """Return JSON that is equal only for strategies that distribute equal keys identically."""
         return {**self.parts.to_json(), "numbers": list(self.numbers)}
 
 
 def placed(one: GroupedTable, groups: Sequence[str]) -> Table:
-    """A distributed table as the executor sees it. groups: sorted; those of all tables that it is compared with.
+    """Return a distributed table as the executor sees it.
 
-    Each group is one shard, and all copies of a reference table together are one.
+    Each group is one shard, and all copies of a reference table together are one. `groups` is the sorted list of the
+    groups of all tables that it will be compared with.
     """
     if one.table.is_reference:
         return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))
@@ -85,18 +86,21 @@ def placed(one: GroupedTable, groups: Sequence[str]) -> Table:
 
 
 def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
-    """The local tables of a catalog, and the distributed ones as `placed` gives them."""
+    """Return a catalog's local tables, and its distributed tables as `placed` presents them."""
     groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
     return catalog.tables | {key: placed(one, groups) for key, one in catalog.grouped.items()}
 
 
 def is_beside(other: Table, table: Table) -> bool:
-    """Whether every process that stores a part of a placed table also stores a part of the other."""
+    """Return whether every process that stores a part of `table` also stores a part of `other`."""
     return other.is_distributed == table.is_distributed and set(other.groups) >= set(table.groups)
 
 
 def groups_for(tables: Iterable[GroupedTable]) -> list[str]:
-    """The groups that a statement about these tables needs, in one order: any that has all, if they are copied."""
+    """Return the sorted groups that a statement on these tables needs.
+
+    If all are reference tables, any group that has all of them will do.
+    """
     tables = list(tables)
     spread = {group for one in tables if not one.table.is_reference for group in one.groups}
     copies = [set(one.groups) for one in tables if one.table.is_reference]
@@ -109,11 +113,11 @@ def groups_for(tables: Iterable[GroupedTable]) -> list[str]:
 def planned_over(
     catalog: Catalog, groups: Sequence[str], hidden: Collection[str] = (), *, with_others: bool = False
 ) -> Catalog:
-    """A catalog that has the tables over groups, each with the places of its groups among these as shards.
+    """Return a planner's catalog in which the shards of distributed tables are indexes into `groups`.
 
-    A table that is copied counts as a reference table if all these groups have it; else one of them has its rows.
-    hidden: folded names that mean temporary tables. with_others: it has the tables of this database, too, each of them
-    as one shard: that behind the last group.
+    A reference table stays one only if all these groups have it; otherwise it is read from one of them. `hidden` has
+    the lowercase names that temporary tables shadow. `with_others` adds the local tables, each as a single shard after
+    the last group.
     """
     places = {group: place for place, group in enumerate(groups)}
     tables = {

@@ -1,9 +1,9 @@
-"""The catalog as values: tables and their strategies, shards and their files, definitions, sequences, comments.
+"""This module defines the catalog's values: tables, shards, other schema objects, sequences and comments.
 
-Promises: a `Catalog` is immutable; every change makes a new one with a higher version, so that a plan can tell by one
-number whether it is still good. Names are looked up as DuckDB does it: without regard to case.
-Leaves to others: its form as JSON (`codec.py`), keeping it on disk (`store.py`), what the tables hold (`storage`),
-who may change it when (`database.py`).
+A `Catalog` is immutable. Its `with_*` and `without_*` methods return a copy, with a higher version if the change can
+affect a plan, so one number validates a cached plan. Names are case-insensitive, as in DuckDB.
+
+`codec.py` converts a catalog to JSON, and `store.py` saves it. Table data and locking are handled elsewhere.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
     from ..sharding import Strategy
 
 LOCAL_NODE = "local"
-"""The node of an embedded database: this process."""
+"""This is the node name of an embedded database."""
 
 REFERENCE_SHARD = -1
-"""The shard number under which every reference table lives: one copy for all shards."""
+"""Every reference table is stored under this shard number, as one copy for all shards."""
 
 
 class TableState(StrEnum):
-    """Where a table is in its life. Only READY ones are seen; the others are swept away when the database opens."""
+    """This is a table's lifecycle state. Only READY tables are visible; the others are cleaned up at startup."""
 
     CREATING = "creating"
     READY = "ready"
@@ -48,11 +48,10 @@ class TableState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ForeignKey:
-    """A foreign key that duckraft keeps, not DuckDB: each row of its table refers to one of the parent, or to none.
+    """This is a foreign key that duckraft enforces instead of DuckDB.
 
-    parent: the (schema, name) of a table. deferrable: whether SET CONSTRAINTS may have it checked at COMMIT;
-    deferred: whether it is if nothing else is said. on_delete, on_update: what becomes of a row when the one that it
-    refers to goes, or gets another key, as SQL has it.
+    `parent` is the referenced table's (schema, name). `deferrable` lets SET CONSTRAINTS defer the check to COMMIT, and
+    `deferred` makes that the default. `on_delete` and `on_update` are the referential actions in SQL.
     """
 
     name: str
@@ -66,12 +65,12 @@ class ForeignKey:
 
     @property
     def parent_key(self) -> tuple[str, str]:
-        """The name under which the catalog keeps the parent."""
+        """Return the parent table's catalog key."""
         return (self.parent[0].lower(), self.parent[1].lower())
 
 
 class KeyKind(StrEnum):
-    """What has declared a unique key."""
+    """This says how a unique key was declared."""
 
     PRIMARY = "PRIMARY KEY"
     UNIQUE = "UNIQUE"
@@ -80,11 +79,11 @@ class KeyKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UniqueKey:
-    """A primary key, unique constraint or unique index that duckraft enforces.
+    """This is a primary key, unique constraint or unique index that duckraft enforces.
 
-    columns: an empty name for each part that is an expression. expressions: all parts as SQL, if one of them is.
-    condition: SQL for the rows that count; empty for all. deferrable, deferred: as of a `ForeignKey`.
-    declaration: set if the key was local when it was declared. Resharding keeps such a key local.
+    `columns` has an empty name for each expression; if there is any, `expressions` has all parts as SQL. `condition` is
+    the predicate of a partial key, or empty. `deferrable` and `deferred` are as in `ForeignKey`. `declaration` is set
+    if the key was local when it was declared. Resharding keeps such a key local.
     """
 
     name: str
@@ -98,32 +97,33 @@ class UniqueKey:
 
     @property
     def implied_not_null(self) -> list[str]:
-        """The columns that accept NULL again when the key is dropped."""
+        """Return the columns that become nullable again when the key is dropped."""
         return [self.columns[at] for at in self.declaration.implied_not_null] if self.declaration else []
 
     @property
     def parts(self) -> tuple[str, ...]:
-        """Its columns or expressions, as SQL."""
+        """Return the key's columns or expressions as SQL."""
         return self.expressions or tuple(map(quote_identifier, self.columns))
 
     @property
     def is_plain(self) -> bool:
-        """Whether the values of its columns name one row at most, at any time."""
+        """Return whether the key's column values identify at most one row at all times."""
         return not (self.expressions or self.condition or self.deferrable)
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table: where its rows go and what they look like.
+    """A `Table` describes a table's columns, keys and sharding.
 
-    placements: for shard i of the table, the number of the database's shard that holds it.
-    columns: in order, as DESCRIBE gives them; the truth is in the shards, this copy serves the planner.
-    version: the catalog version that last changed this table. replication: when a cluster acknowledges its changes, as
-    the setting `replication_mode` says it; empty for what that setting says. foreign_keys, unique_keys: those that
-    duckraft keeps. constraint_names: those that users gave the constraints that DuckDB keeps, but for NOT NULL, in
-    their order; empty for one without a name. layout: the number of the layout (`Resharding`) that last gave its rows
-    another place. is_pinned: whether an ON clause has said which nodes keep it.
-    groups: of a distributed table as `grouped.placed` gives it, the replication group of each shard or copy.
+    - `placements[i]` is the database shard that stores the table's shard i.
+    - `columns` are in DESCRIBE order. The shards are authoritative, and this copy serves the planner.
+    - `version` is the catalog version that last changed the table.
+    - `replication` overrides the setting `replication_mode`, unless it is empty.
+    - `foreign_keys` and `unique_keys` are those that duckraft enforces.
+    - `constraint_names` has the user-given name, or "", of each DuckDB constraint except NOT NULL, in order.
+    - `layout` is the number of the layout (`Resharding`) that last moved its rows.
+    - `is_pinned` means that an ON clause has chosen its nodes.
+    - `groups` has the replication group of each shard or copy, in a table returned by `grouped.placed`.
     """
 
     schema: str
@@ -143,49 +143,49 @@ class Table:
     groups: tuple[str, ...] = ()
     indexes: tuple[TableIndex, ...] = ()
     has_bare_shards: bool = False
-    """Whether its shards have no DuckDB keys or indexes, and get none. Tables of earlier releases may have some."""
+    """Bare shards have no DuckDB keys or indexes, and never get any. Tables of earlier releases may have some."""
     sort_key: SortKey = ()
     encoded: dict[object, bytes] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """Caches its JSON by encoder, because each DDL statement saves all tables."""
+    """This caches the table's JSON by encoder, because each DDL statement saves all tables."""
 
     @property
     def key(self) -> tuple[str, str]:
-        """The name under which the catalog keeps it: (schema, name), folded."""
+        """Return the catalog key, which is the lowercase (schema, name)."""
         return (self.schema.lower(), self.name.lower())
 
     @property
     def is_reference(self) -> bool:
-        """Whether there is one copy for all shards."""
+        """Return whether this is a reference table, with one copy for all shards."""
         return self.strategy.kind == "reference"
 
     @property
     def is_distributed(self) -> bool:
-        """Whether its rows are stored in replication groups."""
+        """Return whether the rows are stored in replication groups."""
         return bool(self.groups) or not self.placements
 
     @property
     def kept_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
-        """All keys that duckraft keeps for it."""
+        """Return all unique and foreign keys that duckraft enforces for the table."""
         return (*self.unique_keys, *self.foreign_keys)
 
     @property
     def local_keys(self) -> tuple[UniqueKey, ...]:
-        """The unique keys that each shard checks alone after every write, under the locks of the written rows."""
+        """Return the unique keys that each shard checks alone after a write, under the written rows' locks."""
         return tuple(key for key in self.unique_keys if self._is_local(key))
 
     @property
     def global_keys(self) -> tuple[UniqueKey, ...]:
-        """The unique keys whose values need locks of their own: they span shards, or are partial or deferrable."""
+        """Return the unique keys whose values need their own locks: cross-shard, partial or deferrable ones."""
         return tuple(key for key in self.unique_keys if not self._is_local(key))
 
     @property
     def declared_local_keys(self) -> tuple[UniqueKey, ...]:
-        """The keys that DuckDB would enforce in a legacy table. They move to the groups if the table is distributed."""
+        """Return the keys that DuckDB would enforce in a legacy table. A distributed table's groups take them over."""
         return tuple(key for key in self.unique_keys if key.declaration)
 
     @property
     def declared_global_keys(self) -> tuple[UniqueKey, ...]:
-        """All other unique keys. Resharding may make them local, and global again."""
+        """Return the keys that were not local when declared. Resharding may make them local, and global again."""
         return tuple(key for key in self.unique_keys if not key.declaration)
 
     def index(self, name: str) -> TableIndex | None:
@@ -205,20 +205,20 @@ class Table:
 
     @property
     def homes(self) -> tuple[int, ...]:
-        """The numbers of the database's shards that have rows of it, ascending, each once."""
+        """Return the distinct database shards that store the table, in ascending order."""
         return tuple(sorted(set(self.placements)))
 
     @property
     def shard_key(self) -> tuple[str, ...]:
-        """The names of the columns that place a row; empty for reference and spread tables."""
+        """Return the names of the shard key columns. Reference and spread tables have none."""
         return tuple(column.name for column in self.strategy.key)
 
 
 @dataclass(frozen=True, slots=True)
 class GroupedChange:
-    """A change of the definition of a table over groups that was decided, and that not all groups may have made.
+    """This is DDL on a distributed table that was decided, but that some groups may not have applied.
 
-    sql: what each runs. undoing: what takes it back if one refuses. is_undone: whether one has.
+    Each group runs `sql`. If one rejects it, `is_undone` is set and `undoing` reverts it.
     """
 
     sql: str
@@ -228,13 +228,11 @@ class GroupedChange:
 
 @dataclass(frozen=True, slots=True)
 class GroupedTable:
-    """A table whose shard i is in the group of nodes `groups[i]`, which has a database of its own.
+    """A distributed table stores its shard i, or a copy of a reference table, in the replication group `groups[i]`.
 
-    Of a reference table each of the groups has a copy.
-
-    table: as the planner wants it; it has no placements. made_by: the statements that make it, empty, with its keys,
-    defaults, indexes and comments, as DuckDB writes them; none if only its columns and primary key are known. change:
-    what is still to be done in some of the groups; all else is as before that.
+    `table` is the planner's view, without placements. `made_by` is the DDL for the table with its keys, defaults,
+    indexes and comments, as DuckDB writes it, or empty if only the columns and primary key are known. `change` is DDL
+    still pending in some groups; the other fields show the state before it.
     """
 
     table: Table
@@ -245,7 +243,7 @@ class GroupedTable:
 
 @dataclass(frozen=True, slots=True)
 class Stray:
-    """A table that a group may have while nobody knows it: it is being made there, or dropped."""
+    """A stray table may exist in a group without being in the catalog, because it is being created or dropped."""
 
     group: str
     schema: str
@@ -254,7 +252,7 @@ class Stray:
 
 @dataclass(frozen=True, slots=True)
 class Shard:
-    """One shard of the database: a DuckDB file (relative to the data directory; None in memory) on a node."""
+    """A database shard is a DuckDB file on a node. `file` is relative to the data directory, or None in memory."""
 
     number: int
     file: str | None
@@ -263,9 +261,10 @@ class Shard:
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A schema, type, view or macro: kept as its text and replayed into the gateway when the database opens.
+    """This stores a schema, type, view or macro as SQL text, which is replayed into the gateway at startup.
 
-    Or a trigger (`triggers.py`), which alone has needs: what its body uses; and shown: its text as DuckDB writes it.
+    It also stores triggers (`triggers.py`). Only they have `needs`, the objects that the body uses, and `shown`, the
+    text as DuckDB writes it.
     """
 
     kind: str
@@ -277,18 +276,18 @@ class Definition:
 
     @property
     def key(self) -> tuple[str, str, str]:
-        """(kind, schema, name), folded."""
+        """Return (kind, schema, name), with the names in lowercase."""
         return (self.kind, self.schema.lower(), self.name.lower())
 
 
 @dataclass(frozen=True, slots=True)
 class Sequence:
-    """A sequence: the text that made it, and how far its values may have been used.
+    """This stores a sequence's DDL, and how far its values may have been used.
 
-    reserved: the last value of the block that was taken from it; a crash loses what is left of the block. None before
-    the first. owner: (schema, name) of the table with which it is dropped. first: the value that comes first, where a
-    RESTART said another one than `sql`; None once a block was taken. identity: `ALWAYS` or `BY DEFAULT` if the column
-    of its owner that draws from it was GENERATED so.
+    - `reserved` is the last value of the reserved block, or None before the first. A crash loses the block's rest.
+    - `owner` is the (schema, name) of the table with which it is dropped.
+    - `first` is the start value if a RESTART overrides `sql`. It is None once a block has been reserved.
+    - `identity` is `ALWAYS` or `BY DEFAULT` if the sequence backs an identity column of its owner.
     """
 
     schema: str
@@ -301,16 +300,16 @@ class Sequence:
 
     @property
     def key(self) -> tuple[str, str]:
-        """(schema, name), folded."""
+        """Return the lowercase (schema, name)."""
         return (self.schema.lower(), self.name.lower())
 
 
 @dataclass(frozen=True, slots=True)
 class Comment:
-    """What COMMENT ON said of a definition or a sequence; those on tables, their columns and indexes are in the shards.
+    """This is a comment on a `Definition` or sequence. The shards store those on tables, their columns and indexes.
 
-    kind: `VIEW`, `COLUMN` (of a view), `MACRO`, `MACRO TABLE`, `TYPE` or `SEQUENCE`. name: that of the object; of a
-    column, that of its view. column: empty but for columns.
+    `kind` is `VIEW`, `COLUMN` (of a view), `MACRO`, `MACRO TABLE`, `TYPE` or `SEQUENCE`. For a column, `name` is that
+    of its view; otherwise `column` is empty.
     """
 
     kind: str
@@ -321,17 +320,17 @@ class Comment:
 
     @property
     def key(self) -> tuple[str, str, str, str]:
-        """(kind, schema, name, column), folded."""
+        """Return (kind, schema, name, column), with the names in lowercase."""
         return (self.kind, self.schema.lower(), self.name.lower(), self.column.lower())
 
     @property
     def sql(self) -> str:
-        """The statement that says it."""
+        """Return the statement that sets the comment."""
         return f"{self._begin} IS {quote_string(self.text)}"
 
     @property
     def undoing_sql(self) -> str:
-        """The statement that takes it away."""
+        """Return the statement that removes the comment."""
         return f"{self._begin} IS NULL"
 
     @property
@@ -340,17 +339,17 @@ class Comment:
         return f"COMMENT ON {self.kind} {'.'.join(map(quote_identifier, parts))}"
 
     def is_about(self, kind: str, schema: str, name: str) -> bool:
-        """Whether it is about this object, or about a column of it."""
+        """Return whether the comment is on this object or one of its columns."""
         kinds = (kind, "COLUMN") if kind == "VIEW" else (kind,)
         return self.kind in kinds and self.key[1:3] == (schema.lower(), name.lower())
 
 
 @dataclass(frozen=True, slots=True)
 class PendingChange:
-    """A change of definitions that was decided and may not have reached every shard.
+    """This is DDL that was decided but may not have reached every shard.
 
-    number: grows with each change; a shard notes the last one that it has made, together with the change itself.
-    statements: (shard of the database, its statements) pairs.
+    `number` increases with each change, and a shard records it atomically with the change. `statements` pairs each
+    database shard with its statements.
     """
 
     number: int
@@ -359,15 +358,16 @@ class PendingChange:
 
 @dataclass(frozen=True, slots=True)
 class Catalog:
-    """Everything at one version.
+    """A `Catalog` is all of a database's metadata at one version.
 
-    database_id: a random identifier given at creation, also stored in every shard file, so that a file of another
-    database is never taken for ours. definitions are in the order in which they were made. pending: what this catalog
-    says already and the shards may not. access: roles, what they own and what they may do. alerts: their rules.
-    position: in a cluster, the index in its log that brought this catalog to this node; 0 elsewhere. prepares: whether
-    transactions were ever prepared by name, so that shards may have some. strays: what groups are still to drop.
-    uncommitted: the way back from what an open transaction has defined. standby: what the database follows, if it is
-    one.
+    - `database_id` is random, and also stored in every shard file so that another database's files are detected.
+    - `definitions` are in order of creation.
+    - `pending` is DDL that this catalog already reflects, but the shards may not.
+    - `position` is the Raft log index that delivered this catalog, or 0 outside a cluster.
+    - `prepares` means that transactions have been prepared by name, so shards may hold some.
+    - `strays` are the tables that groups still have to drop.
+    - `uncommitted` is the undo information for an open transaction's DDL.
+    - `standby` is the source that the database follows, if it is a standby.
     """
 
     database_id: str
@@ -393,12 +393,12 @@ class Catalog:
     options: Mapping[tuple[str, str], TableOptions] = field(default_factory=dict)
 
     def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
-        """The one that alone may change a table; for that of the origins, any."""
+        """Return the subscription that alone may write a table, or None. For the origins table, return any."""
         return next((one for one in self.subscriptions if key in one.keys or key == ORIGINS), None)
 
     @property
     def has_incremental_views(self) -> bool:
-        """Whether it has any, or tables that they have left."""
+        """Return whether there are incremental views, or tables left over from them."""
         tables = (*self.tables, *self.grouped)
         return any(one.is_incremental for one in self.options.values()) or any(
             key[0] == SCHEMA for key in tables
@@ -406,7 +406,7 @@ class Catalog:
 
     @property
     def hiding_files(self) -> set[int]:
-        """Those with the shadow of a reference table: a text that runs there would take it for the table."""
+        """Return the files that have a reference table's shadow, which SQL run there would mistake for the table."""
         shadows = (table for shadow in self.resharding.shadows for table in shadow.tables)
         return {
             file
@@ -417,7 +417,7 @@ class Catalog:
         }
 
     def table(self, schema: str, name: str) -> Table | None:
-        """The READY table of this name, or None."""
+        """Return the READY local table of this name, or None."""
         found = self.tables.get((schema.lower(), name.lower()))
         return found if found is not None and found.state is TableState.READY else None
 
@@ -427,26 +427,26 @@ class Catalog:
         return next((one for one in indexed if one.key[0] == schema.lower() and one.index(name)), None)
 
     def ready_tables(self) -> Iterator[Table]:
-        """All tables that can be used, by name."""
+        """Yield the READY local tables, sorted by name."""
         return (table for _, table in sorted(self.tables.items()) if table.state is TableState.READY)
 
     def listed_table(self, schema: str, name: str) -> Table | None:
-        """The table that users see under this name, local or distributed. A distributed one has no placements."""
+        """Return the visible local or distributed table of this name, or None. The latter has no placements."""
         grouped = self.grouped.get((schema.lower(), name.lower()))
         return self.table(schema, name) if grouped is None else grouped.table
 
     def table_of(self, key: tuple[str, str]) -> Table:
-        """The local or distributed table that is known to have this key."""
+        """Return the local or distributed table with this key, which must exist."""
         return self.grouped[key].table if key in self.grouped else self.tables[key]
 
     def listed_tables(self) -> Iterator[Table]:
-        """All tables that users see, by name: those over groups, too."""
+        """Yield all visible tables, local and distributed, sorted by name."""
         found = {key: table for key, table in self.tables.items() if table.state is TableState.READY}
         found.update((key, one.table) for key, one in self.grouped.items())
         return (found[key] for key in sorted(found))
 
     def linked_with(self, table: Table) -> list[Table]:
-        """A table, and all to which foreign keys that duckraft keeps lead from it, in either direction."""
+        """Return a table and all tables connected to it, in either direction, by duckraft's foreign keys."""
         tables = {key: one.table for key, one in self.grouped.items()} | self.tables
         links = [{one.key, key.parent_key} for one in tables.values() for key in one.foreign_keys]
         found = {table.key}
@@ -455,14 +455,14 @@ class Catalog:
         return [table, *(tables[name] for name in sorted(found - {table.key}))]
 
     def shard(self, number: int) -> Shard:
-        """The shard of this number."""
+        """Return the database shard with this number."""
         for shard in self.shards:
             if shard.number == number:
                 return shard
         raise InternalError(f"shard {number} is not in the catalog")
 
     def with_table(self, table: Table) -> Catalog:
-        """This catalog with `table` added or put in the place of the one of that name, one version up."""
+        """Add or replace a table."""
         version = self.version + 1
         if not table.placements and table.key in self.grouped:
             return self.with_grouped(replace(self.grouped[table.key], table=replace(table, version=version)))
@@ -470,68 +470,67 @@ class Catalog:
         return replace(self, version=version, tables=tables)
 
     def without_table(self, table: Table) -> Catalog:
-        """This catalog without that table, one version up."""
         tables = {key: value for key, value in self.tables.items() if key != table.key}
         return replace(self, version=self.version + 1, tables=tables)
 
     def sequence(self, schema: str, name: str) -> Sequence | None:
-        """The sequence of this name, or None."""
+        """Return the sequence of this name, or None."""
         key = (schema.lower(), name.lower())
         return next((known for known in self.sequences if known.key == key), None)
 
     def with_sequence(self, sequence: Sequence) -> Catalog:
-        """This catalog with a sequence added, or put in the place of the one of that name. No plan depends on it."""
+        """Add or replace a sequence. The version is unchanged, since no plan depends on it."""
         others = tuple(known for known in self.sequences if known.key != sequence.key)
         return replace(self, sequences=(*others, sequence))
 
     def without_sequence(self, schema: str, name: str) -> Catalog:
-        """This catalog without that sequence and the comments on it, one version up."""
+        """Remove a sequence and its comments."""
         key = (schema.lower(), name.lower())
         kept = tuple(known for known in self.sequences if known.key != key)
         return replace(self.without_comments("SEQUENCE", schema, name), sequences=kept)
 
     def with_comment(self, comment: Comment) -> Catalog:
-        """This catalog with a comment added, or put in the place of the one on the same object, one version up."""
+        """Add a comment, or replace the comment on the same object."""
         others = tuple(known for known in self.comments if known.key != comment.key)
         return replace(self, version=self.version + 1, comments=(*others, comment))
 
     def without_comment(self, comment: Comment) -> Catalog:
-        """This catalog without the comment on the object that this one is about, one version up."""
+        """Remove any comment on the same object as `comment`."""
         kept = tuple(known for known in self.comments if known.key != comment.key)
         return replace(self, version=self.version + 1, comments=kept)
 
     def next_version(self) -> Catalog:
-        """This catalog, one version up."""
+        """Return a copy with the next version."""
         return replace(self, version=self.version + 1)
 
     def has_grouped(self, tables: Iterable[GroupedTable]) -> bool:
-        """Whether it has these just so: what is worked out for them may be kept under its version."""
+        """Return whether it has these distributed tables unchanged, so results may be cached under its version."""
         return all(self.grouped.get(one.table.key) == one for one in tables)
 
     def with_grouped(self, one: GroupedTable) -> Catalog:
-        """This catalog with a table over groups added, one version up."""
+        """Add or replace a distributed table."""
         return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})
 
     def without_grouped(self, one: GroupedTable) -> Catalog:
-        """This catalog without that table over groups, one version up."""
+        """Remove a distributed table."""
         left = {key: other for key, other in self.grouped.items() if key != one.table.key}
         return replace(self, version=self.version + 1, grouped=left)
 
     def with_strays(self, strays: Iterable[Stray]) -> Catalog:
-        """This catalog with others of these. No plan depends on them."""
+        """Replace the stray tables. The version is unchanged, since no plan depends on them."""
         return replace(self, strays=frozenset(strays))
 
     def with_resharding(self, resharding: Resharding) -> Catalog:
-        """This catalog with other tasks or shadows. No plan depends on them."""
+        """Replace the resharding state. The version is unchanged, since no plan depends on it."""
         return replace(self, resharding=resharding)
 
     def without_comments(self, kind: str, schema: str, name: str) -> Catalog:
-        """This catalog without the comments on an object and on its columns, one version up."""
+        """Remove the comments on an object and on its columns."""
         kept = tuple(known for known in self.comments if not known.is_about(kind, schema, name))
         return replace(self, version=self.version + 1, comments=kept)
 
     def objects(self) -> frozenset[Object]:
-        """All that can be owned."""
+        """Return all objects that can have an owner."""
         relations = (*self.tables, *self.grouped, *(sequence.key for sequence in self.sequences))
         defined = (
             (RELATION if known.kind == "VIEW" else known.kind, *known.key[1:]) for known in self.definitions
@@ -539,19 +538,19 @@ class Catalog:
         return frozenset((*((RELATION, *key) for key in relations), *defined))
 
     def with_access(self, access: Access) -> Catalog:
-        """This catalog with other roles, grants or owners, one version up."""
+        """Replace the roles, grants and owners."""
         return replace(self, version=self.version + 1, access=access)
 
     def with_alerts(self, alerts: AlertRules) -> Catalog:
-        """This catalog with other rules of alerts. No plan depends on them."""
+        """Replace the alert rules. The version is unchanged, since no plan depends on them."""
         return replace(self, alerts=alerts)
 
     def with_shards(self, shards: tuple[Shard, ...]) -> Catalog:
-        """This catalog with more shards, one version up."""
+        """Add shards to the existing ones."""
         return replace(self, version=self.version + 1, shards=self.shards + shards)
 
     def with_definition(self, definition: Definition) -> Catalog:
-        """This catalog with a definition added last, or put in the place of the one it renews, one version up."""
+        """Append a definition, or replace the one with the same key in place."""
         if any(known.key == definition.key for known in self.definitions):
             renewed = tuple(
                 definition if known.key == definition.key else known for known in self.definitions
@@ -561,7 +560,7 @@ class Catalog:
         return replace(self, version=self.version + 1, definitions=renewed)
 
     def without_definition(self, kind: str, schema: str, name: str) -> Catalog:
-        """This catalog without that definition and the comments on it, one version up."""
+        """Remove a definition and its comments."""
         key = (kind, schema.lower(), name.lower())
         kept = tuple(known for known in self.definitions if known.key != key)
         return replace(self.without_comments(kind, schema, name), definitions=kept)

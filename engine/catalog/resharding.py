@@ -1,8 +1,8 @@
-"""What a catalog knows of rows that get another place: the tasks that move them, and the shadows that take them.
+"""This module defines the catalog's resharding state: the tasks that move rows, and the shadows that receive them.
 
-A task belongs to the home database. A shadow is a table once more, under its own name in other files: of the home
-database, or of a group's, whose own catalog names it then. At the switch the two change places.
-Leaves to others: the rules (`resharding`), carrying them out (`cluster/resharding`).
+Tasks belong to the metadata group. A shadow is a second copy of a table, with the same name but in other files. It is
+in the metadata group, or in a replication group whose own catalog then lists it. The switch swaps table and shadow.
+`cluster/resharding` implements the protocol.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
     from .model import Table
 
 TableKey = tuple[str, str]
-"""The schema and the name of a table, folded."""
+"""A table key is the lowercase schema and name."""
 
 ENDED_TASKS = 20
-"""So many stay, for whoever asks what became of them."""
+"""This many finished tasks are retained so that their outcomes can be queried."""
 
 
 class Stage(StrEnum):
-    """How far a task is. REVERSIBLE: it has switched, and the old side follows the new one."""
+    """This is a task's stage. In REVERSIBLE, it has switched and the old layout is kept in sync with the new."""
 
     PLANNING = "planning"
     COPYING = "copying"
@@ -39,7 +39,7 @@ UNDECIDED = (Stage.PLANNING, Stage.COPYING, Stage.FOLLOWING)
 
 
 class Outcome(StrEnum):
-    """What has become of a task."""
+    """This is a task's final result, or OPEN until it has one."""
 
     OPEN = "open"
     DONE = "done"
@@ -50,11 +50,11 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """Where the rows of tables are that move together: all have one strategy, each for its own key columns.
+    """A layout places tables that move together. They share one strategy, each with its own key columns.
 
-    groups: for each part of the strategy, the group that has it; none in the home database. group_shards: into how
-    many shards a group cuts its rows; 0 for as many as now. is_bare: the tables get their columns and rows only.
-    is_rewrite: all shards are copied, even if no row moves.
+    `groups` has the group of each part of the strategy, and is empty for the metadata group. `group_shards` is the
+    shard count within each group, or 0 to keep it. With `is_bare`, the tables keep only their columns and rows. With
+    `is_rewrite`, all shards are copied even if no row moves.
     """
 
     tables: tuple[Table, ...] = ()
@@ -66,9 +66,9 @@ class Layout:
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """A shard, or a group, that is not written anew: it gets no rows.
+    """This is a shard or group that receives no rows, and so is not rewritten.
 
-    old, new: its number among the table's before and after. is_trimmed: some rows leave it.
+    `old` and `new` are its indexes in the table before and after. `is_trimmed` means that some rows leave it.
     """
 
     old: int
@@ -78,9 +78,9 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """rows: those that are to be copied, and their bytes. rows_moved: those of them that get another shard.
+    """This tracks a task's copy. `rows` and `bytes` are the totals, of which `rows_moved` rows change shards.
 
-    part, row, end: where the copy goes on, as `cluster/resharding/mover.py` counts.
+    `part`, `row` and `end` mark where `cluster/resharding/mover.py` resumes.
     """
 
     rows: int = 0
@@ -95,7 +95,7 @@ class Progress:
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """The error with which a task has ended, or what keeps it waiting."""
+    """This is the error that ended a task, or the reason why it is waiting."""
 
     message: str = ""
     sqlstate: str = ""
@@ -104,11 +104,13 @@ class Trouble:
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A change of layout. Moments are in seconds since 1970, and 0 until they have come.
+    """A task changes the layout of the tables in `names`. Its times are Unix times, and 0 until they are reached.
 
-    names: of its tables. clause: what they are to be, for people. target: what the shadows are: `wanted`, a detour on
-    the way there, or behind the switch the layout of before. groups: all that may have shadows for it. definitions: a
-    digest of those with which the shadows were made. switch: the number of the last one that was decided for it.
+    - `clause` is a readable description of the requested layout, `wanted`.
+    - `target` is the shadows' layout: `wanted`, an intermediate layout, or after the switch the previous one.
+    - `groups` lists all groups that may have shadows for the task.
+    - `definitions` is a digest of the table definitions from which the shadows were created.
+    - `switch` is the number of the last switch that was decided for the task.
     """
 
     number: int
@@ -133,7 +135,7 @@ class Task:
 
     @property
     def state(self) -> str:
-        """How it stands, for people."""
+        """Return the task's state as it is displayed."""
         if self.stage is Stage.ENDED:
             return self.outcome.value
         if self.is_paused and self.stage is not Stage.CLEANING:
@@ -143,10 +145,11 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Shadow:
-    """What one database has for a task.
+    """This is one database's state for a resharding task.
 
-    names: of the task's tables. tables: their other side here, with the files that are kept; none if that has no rows
-    here. epoch: of the last claim. is_closed: nobody may use the tables. switch: the number of the last one made here.
+    `names` are the task's tables. `tables` are their shadows here, including retained files, and empty if the other
+    layout has no rows here. `epoch` is that of the last claim. `is_closed` blocks all use of the tables. `switch` is
+    the number of the last switch applied here.
     """
 
     task: int
@@ -159,10 +162,10 @@ class Shadow:
 
 @dataclass(frozen=True, slots=True)
 class Resharding:
-    """All of it.
+    """This is a database's whole resharding state.
 
-    layout: grows whenever tables are closed, opened or switched. epoch: the last one that was given. dropped_epoch:
-    no shadow is made for this one or an older one. switch: the highest that was made here.
+    `layout` increases whenever tables are closed, opened or switched. `epoch` is the last epoch issued. No shadow is
+    created for `dropped_epoch` or an older epoch. `switch` is the highest switch applied here.
     """
 
     tasks: tuple[Task, ...] = ()
@@ -179,26 +182,26 @@ class Resharding:
 
     @property
     def unfinished(self) -> list[Task]:
-        """The tasks that still have something to do."""
+        """Return the tasks that have not ended."""
         return [task for task in self.tasks if task.stage is not Stage.ENDED]
 
     def task(self, number: int) -> Task | None:
-        """The one of this number."""
+        """Return the task with this number, or None."""
         return next((task for task in self.tasks if task.number == number), None)
 
     def shadow(self, task: int) -> Shadow | None:
-        """That of a task."""
+        """Return a task's shadow, or None."""
         return next((shadow for shadow in self.shadows if shadow.task == task), None)
 
     def with_task(self, task: Task) -> Resharding:
-        """With a task added, or in the place of the one of its number; without those that have ended long ago."""
+        """Add or replace a task, and discard the oldest finished ones."""
         others = [other for other in self.tasks if other.number != task.number]
         old = [other for other in others if other.stage is Stage.ENDED][:-ENDED_TASKS]
         tasks = [task, *(other for other in others if other not in old)]
         return replace(self, tasks=tuple(sorted(tasks, key=lambda one: one.number)))
 
     def with_shadow(self, shadow: Shadow) -> Resharding:
-        """With a shadow added, or in the place of that of its task."""
+        """Add or replace a task's shadow."""
         before = self.shadow(shadow.task)
         is_as_before = (shadow.is_closed, shadow.switch) == (
             (False, 0) if before is None else (before.is_closed, before.switch)
@@ -207,7 +210,7 @@ class Resharding:
         return replace(self, shadows=(*others, shadow), layout=self.layout + (not is_as_before))
 
     def without_shadow(self, task: int, epoch: int) -> Resharding:
-        """Without that of a task, if there is one. epoch: of who drops it."""
+        """Remove a task's shadow, if any. `epoch` is that of the caller."""
         before = self.shadow(task)
         return replace(
             self,

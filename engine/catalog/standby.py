@@ -1,4 +1,4 @@
-"""What a standby follows. In the catalog, so that all its nodes know that it is one, and a restart."""
+"""A standby's source is stored in the catalog, so that it is known to all nodes and survives restarts."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from ..lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """How far a standby has come in its source's log.
+    """This is a standby's replay position in its source's log.
 
-    position: of the last change that it has. resume: behind which it reads on. time_us: the source's clock by then.
+    `position` is that of the last applied change, and `time_us` the source's time at that point. Reading continues
+    after `resume`.
     """
 
     position: int = 0
@@ -20,9 +21,10 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """The archive of another database. place: at which this catalog was the source's; the shards may be further.
+    """This identifies the archive that a standby follows.
 
-    way_back: of a catalog with a pending change, the text of the one before it.
+    `place` is where the source had this catalog; the shards may be further ahead. If the catalog has pending DDL,
+    `way_back` is the text of the previous catalog.
     """
 
     location: str
@@ -33,7 +35,7 @@ class Source:
 
 
 def takes_no_changes() -> OperationalError:
-    """The error for whoever wants to change a standby."""
+    """Return the error for a write to a standby."""
     return OperationalError(
         "cannot write to a standby database",
         sqlstate="25006",
@@ -42,7 +44,7 @@ def takes_no_changes() -> OperationalError:
 
 
 def no_standby() -> OperationalError:
-    """The error for whoever takes another database for one."""
+    """Return the error for a standby operation on a database that is not one."""
     return OperationalError(
         "the database is not a standby",
         sqlstate="55000",

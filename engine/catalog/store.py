@@ -1,13 +1,13 @@
-"""The catalog on disk: one JSON file that is replaced as a whole.
+"""This module stores the catalog as one JSON file, which is replaced atomically.
 
     {"checksum": "sha256:…", "format": 5, "catalog": {…}}
 
-Promises: after a crash at any point the file holds either the catalog before the change or the one after it. Any
-change of the file by anyone else, down to one bit, is found when it is read. Whoever saves holds the lock on the
-directory (`storage/directory.py`); saves of one process do not overlap.
-The three outer fields keep their meaning in every format, so that an old program can tell a newer file from a
-damaged one.
-Leaves to others: which directories may become a database (`storage/directory.py`), the JSON of a catalog (`codec.py`).
+After a crash, the file holds either the old or the new catalog. Any outside modification, down to one bit, is detected
+on reading. The three outer fields mean the same in every format, so that an old release can distinguish a newer file
+from a damaged one.
+
+Callers must hold the directory lock (`storage/directory.py`), and must not save concurrently. `codec.py` defines the
+JSON.
 """
 
 from __future__ import annotations
@@ -32,42 +32,49 @@ from .triggers import triggers_of
 from .uncommitted import committed_options
 
 FORMAT = 5
-"""The format this program writes; it reads this one and those before it. 2 brought sequences and comments, 3 the logs
-of the shards: a directory whose catalog says less has none. 4 brought roles, 5 the rules of alerts and what clusters
-need: earlier programs must not open a database and lose them. So every new field needs a new format, unless
-losing it is harmless, as with `Column.enum`."""
+"""This is the lowest format that is written. All formats up to `NEWEST_FORMAT` can be read.
+
+Format 2 added sequences and comments, 3 the shards' logs (older directories have none), 4 roles, and 5 alert rules and
+cluster state. An earlier release must not open a database and lose such data. Every new field therefore needs a new
+format, unless losing it is harmless, as with `Column.enum`.
+"""
 
 FORMAT_WITH_PREPARED = 6
-"""That of a database in which transactions were prepared by name: earlier programs would not keep their locks."""
+"""This format marks prepared transactions, whose locks earlier releases would not keep."""
 
 FORMAT_WITH_GROUPS = 8
-"""That of a database with tables over groups of nodes, which earlier programs would lose; 7 had less of how they are
-defined."""
+"""This format marks distributed tables, which earlier releases would lose. Format 7 stored less of their DDL."""
 
 FORMAT_WITH_TASKS = 9
-"""That of a database whose rows were given another place: earlier programs look for shard i of a table in file i. It
-also tells who has placed a table: before, those over groups count as pinned, and the others as free."""
+"""This format marks resharded databases, since earlier releases expect shard i of a table in file i.
+
+It also records whether a table is pinned. In earlier formats, exactly the distributed tables count as pinned.
+"""
 
 FORMAT_WITH_KEYS = 10
-"""That of a database with keys over shards or with triggers, which earlier programs would not keep; and of one in
-which a transaction has changed definitions, which they would not undo."""
+"""This format marks cross-shard keys, triggers and uncommitted DDL, which earlier releases would not enforce or undo.
+"""
 
 FORMAT_WITH_ARCHIVE = 11
-"""That of a database with an archive, in which earlier programs would leave a gap; of a standby, which they would let
-anybody change; and of one in which a role has the right BACKUP."""
+"""This format marks an archive, a standby, or a role with the BACKUP privilege.
+
+Earlier releases would leave a gap in the archive, and allow writes to the standby.
+"""
 
 FORMAT_WITH_DISTRIBUTED_RULES = 12
-"""That of a database with keys or triggers that use distributed tables, which earlier programs would not enforce."""
+"""This format marks keys or triggers that use distributed tables, which earlier releases would not enforce."""
 
 FORMAT_WITH_SUBSCRIPTIONS = 13
-"""That of a database with subscriptions, which earlier programs would forget while their slots retain WAL."""
+"""This format marks subscriptions, which earlier releases would forget while their slots retain WAL."""
 
 FORMAT_WITH_OPTIONS = 14
-"""That of a database with TTLs or materialized views, which earlier programs would take for plain tables."""
+"""This format marks TTLs and materialized views, which earlier releases would treat as plain tables."""
 
 FORMAT_WITH_BARE_SHARDS = 15
-"""That of a database with local keys or indexes that exist only in the catalog. Earlier programs expect DuckDB to have
-them. It is also that of one with sort keys, or with priorities or concurrency limits, which they would forget."""
+"""This format marks local keys or indexes that exist only in the catalog. Earlier releases expect them in DuckDB.
+
+It also marks sort keys, priorities and concurrency limits, which they would forget.
+"""
 NEWEST_FORMAT = FORMAT_WITH_BARE_SHARDS
 
 _AS_STORED = json.JSONEncoder()
@@ -75,10 +82,7 @@ _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
 
 class CatalogStore:
-    """The catalog file of one data directory.
-
-    format: of the file, once it was read or written.
-    """
+    """This manages a data directory's catalog file. `format` is the file's, once it has been read or written."""
 
     def __init__(self, directory: Path) -> None:
         self.path = directory / CATALOG_NAME
@@ -86,7 +90,10 @@ class CatalogStore:
         self._failure: OSError | None = None
 
     def create(self, catalog: Catalog) -> None:
-        """Write the first catalog of a new database. Raises CatalogFileError if there is one, and as `save`."""
+        """Write the first catalog of a new database.
+
+        Raises CatalogFileError if one exists, and otherwise like `save`.
+        """
         if self.path.exists():
             raise CatalogFileError(
                 f'"{self.path}" already exists',
@@ -102,7 +109,7 @@ class CatalogStore:
         """
         try:
             raw = self.path.read_bytes()
-            # A process that was killed may have put it there, and not its name on the disk: now others rely on it.
+            # A killed process may have renamed the file without an fsync, and from now on it must be durable.
             sync_directory(self.path.parent)
         except FileNotFoundError:
             raise CatalogFileError(
@@ -127,10 +134,10 @@ class CatalogStore:
         return catalog
 
     def save(self, catalog: Catalog) -> None:
-        """Put `catalog` in the place of the one on disk; when this returns, it survives a power cut.
+        """Replace the catalog on disk, durably.
 
-        Raises OperationalError. The old catalog is then still in force, unless `outcome_known` is False: then the
-        file is the new one, but after a power cut it may be the old one again, and nothing is saved any more.
+        Raises OperationalError, after which the old catalog still applies unless `outcome_known` is False. In that case
+        the file is the new one but a power cut may revert it, and all further saves fail.
         """
         if self._failure is not None:
             raise OperationalError(
@@ -140,7 +147,7 @@ class CatalogStore:
             )
         new = self.path.with_name(f"{CATALOG_NAME}.new")
         try:
-            write_durably(new, encode(catalog), 0o600)  # It has verifiers of passwords.
+            write_durably(new, encode(catalog), 0o600)  # The file contains password verifiers.
             new.replace(self.path)
         except OSError as error:
             with suppress(OSError):
@@ -162,29 +169,29 @@ class CatalogStore:
 
 
 class MemoryCatalogStore:
-    """The same interface for a database without a directory: the catalog lives as long as this object."""
+    """This offers the interface of `CatalogStore` for an in-memory database."""
 
     def __init__(self) -> None:
         self._catalog: Catalog | None = None
 
     def create(self, catalog: Catalog) -> None:
-        """Keep the first catalog."""
+        """Store the first catalog."""
         invariant(self._catalog is None, "the catalog in memory is made twice")
         self._catalog = catalog
 
     def load(self) -> Catalog:
-        """The catalog that was kept last."""
+        """Return the most recently stored catalog."""
         if self._catalog is None:
             raise InternalError("in-memory catalog read before it was created")
         return self._catalog
 
     def save(self, catalog: Catalog) -> None:
-        """Keep `catalog` in the place of the one before."""
+        """Replace the stored catalog."""
         self._catalog = catalog
 
 
 class NewerFormatError(ValueError):
-    """The file is whole, but a later duckraft wrote it."""
+    """The file is intact, but a later version of duckraft wrote it."""
 
     def __init__(self, found: int) -> None:
         super().__init__(f"format {found}")
@@ -192,7 +199,7 @@ class NewerFormatError(ValueError):
 
 
 def encode(catalog: Catalog) -> bytes:
-    """The bytes of a catalog file."""
+    """Return the contents of the file for a catalog."""
     return _enclosed(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
 
 
@@ -209,7 +216,7 @@ def for_archive(data: bytes) -> bytes:
 
 
 def _format_of(catalog: Catalog) -> int:
-    """The earliest that has all of it, so that as many programs as may be read it."""
+    """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
     if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.needs_newest_format:
         return FORMAT_WITH_BARE_SHARDS
     if need_newest_format(catalog.subscriptions) or any(map(catalog.subscription_of, catalog.options)):
@@ -260,7 +267,7 @@ def _has_distributed_rules(catalog: Catalog) -> bool:
 
 
 def _has_keys_over_shards(catalog: Catalog) -> bool:
-    """Whether duckraft keeps more than foreign keys between reference tables that delete rows or set NULL."""
+    """Return whether duckraft enforces any key other than simple foreign keys between reference tables."""
     for table in catalog.tables.values():
         if table.unique_keys:
             return True
@@ -275,12 +282,12 @@ def _has_keys_over_shards(catalog: Catalog) -> bool:
 
 
 def decode(raw: bytes) -> Catalog:
-    """The catalog in the bytes of a catalog file. Raises MalformedCatalogError or NewerFormatError."""
+    """Decode the contents of a catalog file. Raises MalformedCatalogError or NewerFormatError."""
     return _opened(raw)[1]
 
 
 def _opened(raw: bytes) -> tuple[int, Catalog]:
-    """The format and the catalog."""
+    """Validate the contents of a catalog file, and return its format and catalog."""
     try:
         outer = json.loads(raw)
     except (ValueError, RecursionError):
@@ -294,7 +301,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
         raise MalformedCatalogError(f"its format is {found!r}")
     if found > NEWEST_FORMAT:
         raise NewerFormatError(found)
-    # The checksum is over values: a blank that became a line break keeps it, and still says that something wrote here.
+    # The checksum covers only values. A change of whitespace preserves it, but still shows that the file was modified.
     if raw != _envelope(found, body):
         raise MalformedCatalogError("its checksum is valid, but its content is not as duckraft writes it")
     return found, catalog_from_json(body)
@@ -310,8 +317,8 @@ def _enclosed(number: int, stored: Iterable[bytes], canonical: Iterable[bytes]) 
 
 
 def _checksum(number: Any, canonical: Iterable[bytes]) -> str:
-    """The checksum over the format and the catalog, independent of blanks and of the order of fields."""
-    import hashlib  # Late: a database in memory needs no OpenSSL.
+    """Return the checksum of the format and catalog, which ignores whitespace and field order."""
+    import hashlib  # Imported lazily: an in-memory database needs no OpenSSL.
 
     digest = hashlib.sha256(f"[{_CANONICAL.encode(number)},".encode())
     for piece in (*canonical, b"]"):

@@ -1,6 +1,6 @@
-"""Subscriptions to PostgreSQL publications, and the tables that they mirror.
+"""This module defines the catalog's records of subscriptions to PostgreSQL, and of the tables that they mirror.
 
-Leaves to others: how far each has come, which commits with the rows and is therefore a table (`cdc/mirror/origins.py`).
+A subscription's position must commit with its rows, and is therefore stored in a table (`cdc/mirror/origins.py`).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 from ..lazy import dataclass, regex
 
 ORIGINS = ("pg_replication", "origins")
-"""The key of that table. PostgreSQL reserves the prefix, so no published schema can have the name."""
+"""This table stores the positions. PostgreSQL reserves the prefix, so no published schema can have the name."""
 
 _PASSWORD = regex(
     r"(?s)\b(?:(?:ssl)?password|oauth_client_secret|scram_\w+_key)\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|\S)*)"
@@ -26,10 +26,10 @@ _WITH_PASSWORD = "CONNECTION '…' with the password, which the archive does not
 
 @dataclass(frozen=True, slots=True)
 class SourceColumn:
-    """A published column. number: its `attnum`, which is never reused.
+    """This is a published column. `number` is its `attnum`, which is never reused.
 
-    base: the built-in type of its values or array elements, behind all domains; `text` for any other.
-    modifier: the `atttypmod` of that type. labels: of an enum, each behind its OID.
+    `base` is the built-in type of its values or array elements after resolving domains, or `text` for any other type.
+    `modifier` is that type's `atttypmod`. `labels` are an enum's labels, each prefixed with its OID.
     """
 
     number: int
@@ -42,10 +42,12 @@ class SourceColumn:
 
 @dataclass(frozen=True, slots=True)
 class SourceTable:
-    """A published table. key: the columns of its replica identity index or primary key. row_filter: SQL, or empty.
+    """This is a published table.
 
-    last_number: of all columns that it has ever had. storage: changes when its rows are rewritten, for whatever reason.
-    membership: changes when it is published anew, so that changes may be missing in between.
+    - `key` has the columns of its replica identity index or primary key, and `row_filter` is SQL or empty.
+    - `last_number` is the highest column number that it has ever had.
+    - `storage` changes whenever its rows are rewritten.
+    - `membership` changes when it is published again, in which case changes may have been missed.
     """
 
     oid: int
@@ -59,17 +61,17 @@ class SourceTable:
     is_partitioned: bool = False
     membership: str = ""
     partitions: tuple[str, ...] = ()
-    """Each begins with its OID and a colon. The rest changes when it is rewritten or attached again."""
+    """Each entry starts with an OID and a colon. The rest changes when the partition is rewritten or reattached."""
     columns_version: str = ""
-    """It changes with any ALTER COLUMN, even one that keeps the type."""
+    """This changes with any ALTER COLUMN, even one that keeps the type."""
     options_version: str = ""
-    """It changes with the options of its publications, even if they are changed back."""
+    """This changes with the options of the table's publications, even if they are changed back."""
     omits_deletes: bool = False
-    """Its publications leave out DELETE or TRUNCATE."""
+    """The table's publications leave out DELETE or TRUNCATE."""
 
     @property
     def leaves(self) -> list[int]:
-        """These are the OIDs of the tables that store its rows."""
+        """Return the OIDs of the tables that store the rows."""
         return [int(one.partition(":")[0]) for one in self.partitions] if self.is_partitioned else [self.oid]
 
 
@@ -84,16 +86,16 @@ class Staged:
 
 @dataclass(frozen=True, slots=True)
 class Staleness:
-    """A table does not follow the stream, and is as it was at `as_of_us` (0 before its first copy)."""
+    """A stale table does not follow the stream, and is as it was at `as_of_us` (0 before its first copy)."""
 
     reason: str
     as_of_us: int
     is_gone: bool = False
-    """It has no source any more."""
+    """The table no longer has a source."""
     former_columns: tuple[SourceColumn, ...] = ()
-    """An interrupted copy may have given the table these."""
+    """An interrupted copy may have given the table these columns."""
     error: str = ""
-    """Its last copy has failed with this."""
+    """The table's last copy failed with this error."""
     hint: str = ""
     staged: Staged | None = None
     start_lsn: int = 0
@@ -106,10 +108,10 @@ class Staleness:
 
 @dataclass(frozen=True, slots=True)
 class MirroredTable:
-    """A local or distributed table, and the published table as it was last seen.
+    """This pairs a local or distributed table with the published table as it was last seen.
 
-    generation: its copy has joined the stream once the origin has this. copied_number: the source's
-    `last_number` at that copy; changes may lack later columns. is_created: whether the subscription created it.
+    Its copy has joined the stream once the origin reaches `generation`. `copied_number` is the source's `last_number`
+    at that copy; changes may lack later columns. `is_created` means that the subscription created the table.
     """
 
     schema: str
@@ -120,37 +122,37 @@ class MirroredTable:
     is_created: bool = False
     stale: Staleness | None = None
     keeps_rows: bool = False
-    """It may have rows that the publisher lacks, which a copy must not erase."""
+    """The table may have rows that the publisher lacks, which a copy must not erase."""
     notices: tuple[str, ...] = ()
-    """They say how some of its values were changed on arrival."""
+    """These notices say how some values were changed on arrival."""
 
     @property
     def is_joining(self) -> bool:
-        """Whether it is copied, but not yet at the position of the others."""
+        """Return whether the table is copied, but has not yet reached the other tables' position."""
         return self.stale is not None and self.stale.start_lsn > 0
 
     @property
     def is_streamed(self) -> bool:
-        """Whether the stream's changes apply to it."""
+        """Return whether the stream's changes are applied to the table."""
         return self.stale is None or self.is_joining
 
     @property
     def is_gone(self) -> bool:
-        """Whether it has no source any more."""
+        """Return whether the table no longer has a source."""
         return self.stale is not None and self.stale.is_gone
 
     @property
     def error(self) -> str:
-        """This is why its last copy has failed, if it has."""
+        """Return why the last copy failed, or an empty string."""
         return "" if self.stale is None else self.stale.error
 
     @property
     def known_columns(self) -> tuple[SourceColumn, ...]:
-        """The subscription may have given it any of these."""
+        """Return all columns that the subscription may have given the table."""
         return self.source.columns + (self.stale.former_columns if self.stale else ())
 
     def made_stale(self, reason: str, as_of_us: int, *, is_gone: bool = False) -> MirroredTable:
-        """Take it out of the stream. One that is stale already keeps its time."""
+        """Take the table out of the stream. If it is already stale, it keeps its `as_of_us`."""
         old = self.stale or Staleness(reason, as_of_us)
         keeps_rows = self.keeps_rows or (
             self.stale is None and not self.generation
@@ -160,11 +162,11 @@ class MirroredTable:
         )
 
     def with_staleness(self, **fields: Any) -> MirroredTable:
-        """Change fields of its `Staleness`, if it has one."""
+        """Change fields of the table's `Staleness`, if it has one."""
         return self if self.stale is None else replace(self, stale=replace(self.stale, **fields))
 
     def with_former(self, published: SourceTable) -> MirroredTable:
-        """Note that a stale table may be about to get these columns."""
+        """Record that a stale table may be about to get the published table's columns."""
         return self.with_staleness(
             former_columns=tuple(dict.fromkeys(self.known_columns + published.columns))
         )
@@ -180,11 +182,11 @@ class MirroredTable:
         return replace(self, source=now, keeps_rows=self.keeps_rows or was_altered or begins_to_keep)
 
     def copied(self, now: SourceTable, lsn: int, generation: int, own_rows: int) -> MirroredTable:
-        """Return it after a copy at an LSN, which has left so many rows that the publisher lacks."""
+        """Return the record after a copy at an LSN, which has left `own_rows` rows that the publisher lacks."""
         table = self.with_staleness(start_lsn=lsn, former_columns=(), error="", hint="", staged=None)
         if own_rows and now.omits_deletes and _KEPT not in table.notices:
             table = replace(table, notices=(*table.notices, _KEPT))
-        # A new name is still to be followed.
+        # Keep the old source name if a rename has yet to be applied.
         source = replace(now, name=self.source.name) if now.name != self.name else now
         keeps_rows = now.omits_deletes or own_rows > 0
         return replace(
@@ -193,16 +195,17 @@ class MirroredTable:
 
     @property
     def key(self) -> tuple[str, str]:
-        """That of its table in the catalog."""
+        """Return the table's catalog key."""
         return (self.schema.lower(), self.name.lower())
 
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """conninfo: for libpq, with any password. address: what may be shown of it. slot: empty if it has none.
+    """This is the catalog's record of a subscription.
 
-    generation: the last one given to a table. error, hint: why it has stopped; empty if it has not.
-    failed_oid: the source table that the error is about, or 0.
+    `conninfo` is the libpq string with any password, and `address` the part that is safe to show. `slot` is empty if
+    there is none. `generation` is the last one assigned to a table. `error` and `hint` say why it has stopped, or are
+    empty. `failed_oid` is the source table that the error concerns, or 0.
     """
 
     name: str
@@ -217,18 +220,18 @@ class Subscription:
     hint: str = ""
     failed_oid: int = 0
     stops_on_change: bool = False
-    """A migration or an error of one table stops all, until a refresh."""
+    """If this is set, a migration or an error in one table stops all tables until a refresh."""
     has_failover: bool = False
     system_id: str = ""
-    """It identifies the publisher's cluster."""
+    """This identifies the publisher's cluster."""
     owner: str = ""
     """This role owns the tables that the subscription creates."""
     lacks_password: bool = False
-    """It comes from an archive, which has left the password out."""
+    """The subscription was restored from an archive, which omits the password."""
     keys: frozenset[tuple[str, str]] = field(init=False, repr=False, compare=False)
-    """Of its tables. Every write asks."""
+    """The tables' keys are precomputed, because every write checks them."""
     outdated: tuple[MirroredTable, ...] = field(init=False, repr=False, compare=False)
-    """These tables are stale, or all are since it has stopped. Every read asks."""
+    """These are the stale tables, or all tables if the subscription has stopped. Every read checks them."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "keys", frozenset(table.key for table in self.tables))
@@ -238,21 +241,21 @@ class Subscription:
 
     @property
     def is_active(self) -> bool:
-        """Whether it may write to its tables."""
+        """Return whether the subscription may write to its tables."""
         return self.is_enabled and not self.error
 
     def with_table(self, table: MirroredTable) -> Subscription:
-        """This with one more table, or with a new version of one."""
+        """Add or replace a mirrored table."""
         others = (one for one in self.tables if one.key != table.key)
         tables = tuple(sorted((*others, table), key=lambda one: one.key))
         return replace(self, tables=tables, generation=max(self.generation, table.generation))
 
     def table(self, key: tuple[str, str]) -> MirroredTable:
-        """Return one of its tables."""
+        """Return the mirrored table with this key."""
         return next(one for one in self.tables if one.key == key)
 
     def without_table(self, key: tuple[str, str]) -> Subscription:
-        """Release one of its tables."""
+        """Release a table from the subscription."""
         return replace(self, tables=tuple(one for one in self.tables if one.key != key))
 
     def with_renamed(self, key: tuple[str, str], name: str) -> Subscription:
@@ -274,7 +277,7 @@ class Subscription:
         return replace(self, tables=tuple(map(settled, self.tables)))
 
     def without_password(self) -> Subscription:
-        """Return it as an archive keeps it."""
+        """Return the subscription without its password, as an archive stores it."""
         is_url = self.conninfo.startswith(("postgresql://", "postgres://"))
         text = _URL_PASSWORD.sub(r"\1", self.conninfo) if is_url else _PASSWORD.sub("", self.conninfo)
         return (
@@ -282,7 +285,7 @@ class Subscription:
         )
 
     def with_error(self, error: str = "", hint: str = "", failed_oid: int = 0) -> Subscription:
-        """This, stopped by an error; without arguments, free to go on."""
+        """Stop the subscription with an error, or clear the error if called without arguments."""
         return replace(self, error=error, hint=hint, failed_oid=failed_oid)
 
 
@@ -296,7 +299,7 @@ def need_newest_format(subscriptions: tuple[Subscription, ...]) -> bool:
 
 
 def of_copy(subscriptions: tuple[Subscription, ...]) -> tuple[Subscription, ...]:
-    """Those of a restored database or promoted standby: stopped, since the original may still be using the slots."""
+    """Stop the subscriptions of a restored database or promoted standby, since the original may still use the slots."""
     return tuple(
         one.with_error(
             "the database is a copy, and the original may still be using the replication slot",

@@ -1,6 +1,6 @@
-"""What `ALTER TABLE … SET (…)` says of a table: its retention, or what makes it a materialized view.
+"""Table options, set by `ALTER TABLE … SET (…)`, define a TTL or make a table a materialized view.
 
-They are kept beside the tables, as owners are, since no shard needs them and no layout changes them.
+Like owners, they are stored separately from the tables, since no shard needs them and no layout changes them.
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ TEXT_OPTIONS = ("ttl", "ttl_column", "query", "refresh_interval", "rollup_of", "
 
 @dataclass(frozen=True, slots=True)
 class TableOptions:
-    """ttl, refresh_interval: intervals as the user wrote them; empty for none. query: empty for an ordinary table.
+    """These are the options of one table or incremental view.
 
-    is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
-    interval_s: the length of its TTL or refresh interval, with months of 30 days. built_with: of a view that
-    is incremental, the session settings that it is evaluated with, as JSON; empty for all others. ttl_zones:
-    the time zones that the server has had under this TTL, in any of which a local time may have been written.
+    - `ttl` and `refresh_interval` are as the user wrote them, or empty. `interval_s` is the length, with 30-day months.
+    - `query` is empty for an ordinary table.
+    - `is_trusted` means that a fully privileged user set the options, which matters while the table has no owner.
+    - `built_with` has the session settings of an incremental view as JSON, and is otherwise empty.
+    - `ttl_zones` lists the server's time zones under this TTL, in any of which a local time may have been written.
     """
 
     ttl: str = ""
@@ -43,12 +44,12 @@ class TableOptions:
 
     @property
     def is_incremental(self) -> bool:
-        """Whether they are those of an incremental view."""
+        """Return whether the options belong to an incremental view."""
         return bool(self.built_with)
 
     @property
     def settings(self) -> dict[str, str]:
-        """Those that are not the defaults, by their names in SQL."""
+        """Return the non-default options by their SQL names."""
         if self.is_incremental:
             texts = {
                 "incremental": "true",
@@ -63,5 +64,5 @@ class TableOptions:
 
 
 def set_clause(settings: dict[str, str]) -> str:
-    """What follows the name in the ALTER TABLE that sets these."""
+    """Return the SET clause of ALTER TABLE for these options."""
     return f"SET ({', '.join(f'{name} = {quote_string(value)}' for name, value in settings.items())})"

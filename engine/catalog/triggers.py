@@ -1,8 +1,8 @@
-"""Triggers, which the catalog keeps among its definitions.
+"""This module reads and updates the triggers that the catalog stores among its definitions.
 
-Promises: they follow from a catalog and nothing else. One whose table is gone, or something that its body needs, is no
-trigger any more, though a crash may have left its definition.
-Leaves to others: making and dropping them (`commands/ddl/triggers.py`), firing them (`executor/dml/triggers.py`).
+Triggers are derived from the catalog alone. A trigger whose table or dependency is gone is ignored, though a crash may
+have left its definition. `commands/ddl/triggers.py` creates and drops triggers, and `executor/dml/triggers.py` fires
+them.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from ..types import quote_identifier
 from .model import Catalog, Definition
 
 TRIGGER = "TRIGGER"
-"""The kind of their definitions."""
+"""This is the `Definition.kind` of a trigger."""
 
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """What the catalog keeps of one, and what its text says."""
+    """A `Trigger` pairs the catalog's definition with its parsed text."""
 
     definition: Definition
     parts: TriggerParts
 
     @property
     def table(self) -> Object:
-        """Whose changes fire it."""
+        """Return the table whose writes fire the trigger."""
         return (RELATION, self.definition.schema.lower(), self.parts.table[-1].lower())
 
     def __str__(self) -> str:
@@ -38,19 +38,19 @@ class Trigger:
 
 
 def kept_name(trigger: str, table: str) -> str:
-    """The name of a trigger's definition: two tables may have triggers of one name."""
+    """Return a trigger's catalog name, which includes the table because trigger names are unique only per table."""
     return f"{quote_identifier(trigger)} ON {quote_identifier(table)}"
 
 
 def triggers_of(catalog: Catalog) -> list[Trigger]:
-    """All triggers, in the order in which they were made."""
+    """Return all valid triggers, in order of creation."""
     kept = [_trigger(one) for one in catalog.definitions if one.kind == TRIGGER]
     objects = catalog.objects() if kept else frozenset()
     return [one for one in kept if one.table in objects and objects.issuperset(one.definition.needs)]
 
 
 def with_triggers(catalog: Catalog, triggers: list[Trigger]) -> Catalog:
-    """A catalog with just these triggers, one version up; the same one if it has them."""
+    """Return the next catalog version with exactly these triggers, or the same catalog if nothing changes."""
     wanted = [one.definition for one in triggers]
     if {one for one in catalog.definitions if one.kind == TRIGGER} == set(wanted):
         return catalog

@@ -1,8 +1,7 @@
-"""What a transaction has changed of definitions and not committed yet: all that it takes to undo that.
+"""This module defines the undo information for a transaction's uncommitted DDL.
 
-Its statements take effect at once, as they do outside of a transaction. The catalog keeps the way back with them, so
-whoever has the database next, after a crash or a failover, has that too.
-Leaves to others: keeping it up, and going the way back (`commands/ddl/transactional/`).
+DDL takes effect immediately, as it does outside a transaction. The catalog saves the undo information along with it, so
+that it survives a crash or failover. `commands/ddl/transactional/` maintains it and performs the rollback.
 """
 
 from __future__ import annotations
@@ -22,10 +21,10 @@ Key = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """A table as it was. blueprint: what makes it, empty, as JSON.
+    """This is the before-image of a table. `blueprint` is the JSON from which the empty table is recreated.
 
-    copy: the number of the copy that its shards have of its rows; 0 while the table itself has them all, as they were.
-    is_altered: whether an ALTER has begun, which shards of a replica show before its catalog does.
+    `copy` numbers the shards' copy of its rows, or is 0 while the table still has them unchanged. `is_altered` means
+    that an ALTER has begun, which a replica's shards show before its catalog does.
     """
 
     schema: str
@@ -36,16 +35,16 @@ class Image:
 
     @property
     def key(self) -> Key:
-        """That of its table."""
+        """Return the table's catalog key."""
         return (self.schema.lower(), self.name.lower())
 
 
 @dataclass(frozen=True, slots=True)
 class Level:
-    """A state to which the transaction can go back: its beginning, or what it had defined at a savepoint.
+    """A level is a state that the transaction can roll back to: its start or a savepoint.
 
-    before: the catalog then. images, sequences: those of its tables and sequences that were changed before the next
-    level began, the sequences as far as they had come.
+    `before` is the catalog at that point. `images` and `sequences` have the earlier state of the tables and sequences
+    that were changed before the next level began, including how far the sequences had advanced.
     """
 
     before: Catalog
@@ -54,37 +53,37 @@ class Level:
 
     @classmethod
     def of(cls, catalog: Catalog) -> Level:
-        """The one that begins with a catalog."""
+        """Return a level that starts at this catalog."""
         return cls(replace(catalog, uncommitted=None, pending=None))
 
 
 @dataclass(frozen=True, slots=True)
 class Uncommitted:
-    """transaction: its id. levels: the earliest first; one at least."""
+    """This holds a transaction's id and its undo levels, earliest first. There is at least one level."""
 
     transaction: str
     levels: tuple[Level, ...]
 
     def all_images(self) -> Iterator[Image]:
-        """Those of all levels."""
+        """Yield the before-images of all levels."""
         return (image for level in self.levels for image in level.images)
 
     def images_at(self, number: int) -> dict[Key, Image]:
-        """The tables of a level that were changed since, as they were."""
+        """Return the before-images of the tables that existed at a level and have changed since."""
         images = {image.key: image for level in reversed(self.levels[number:]) for image in level.images}
         return {key: image for key, image in images.items() if self.levels[number].before.table(*key)}
 
     def sequences_at(self, number: int) -> dict[Key, Sequence]:
-        """The same of sequences."""
+        """Return the earlier state of the sequences that existed at a level and have changed since."""
         changed = {one.key: one for level in reversed(self.levels[number:]) for one in level.sequences}
         return {key: one for key, one in changed.items() if self.levels[number].before.sequence(*key)}
 
     def with_last(self, level: Level) -> Uncommitted:
-        """This with another level in the place of the last."""
+        """Replace the last level."""
         return replace(self, levels=(*self.levels[:-1], level))
 
     def with_copy(self, key: Key, copy: int) -> Uncommitted:
-        """This, when the rows of a table were copied: all its images that had none have that copy."""
+        """Record a copy of a table's rows in all its images that have none."""
 
         def copied(image: Image) -> Image:
             return replace(image, copy=copy) if image.key == key and not image.copy else image
@@ -93,19 +92,19 @@ class Uncommitted:
         return replace(self, levels=tuple(levels))
 
     def with_altered(self, key: Key) -> Uncommitted:
-        """This, when an ALTER of a table begins."""
+        """Record that an ALTER of a table has begun."""
         last = self.levels[-1]
         images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
         return self.with_last(replace(last, images=images))
 
 
 def committed_options(catalog: Catalog) -> Mapping[Key, TableOptions]:
-    """The table options that are in force for all but the transaction that is changing definitions."""
+    """Return the table options without the effects of uncommitted DDL."""
     return _states(catalog)[0].options
 
 
 def _states(catalog: Catalog) -> list[Catalog]:
-    """All that may be in force when the transaction has ended: that of its beginning first."""
+    """Return all catalogs that the transaction could end with, starting with its initial one."""
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
     return [*(level.before for level in levels), catalog]
 
@@ -120,7 +119,7 @@ def _changed_definitions(catalog: Catalog) -> set[Definition]:
 
 
 def changed_over_groups(catalog: Catalog) -> set[Key]:
-    """The tables over groups that are not as they were when the transaction began."""
+    """Return the distributed tables that have changed since the transaction began."""
     first, *later = _states(catalog)
     return {
         key
@@ -131,7 +130,7 @@ def changed_over_groups(catalog: Catalog) -> set[Key]:
 
 
 def closed_tables(catalog: Catalog) -> set[Key]:
-    """The tables that show others what is not committed: other rows, other columns, or being there or gone."""
+    """Return the tables whose rows, columns or existence would expose uncommitted DDL to other sessions."""
     if catalog.uncommitted is None:
         return set()
     first, *later = ({(key, one.columns) for key, one in state.tables.items()} for state in _states(catalog))
@@ -140,7 +139,7 @@ def closed_tables(catalog: Catalog) -> set[Key]:
 
 
 def closed_names(catalog: Catalog) -> set[str]:
-    """The folded names of those tables, and of all else that others must not use before the transaction has ended."""
+    """Return the lowercase names of all objects that other sessions must not use until the transaction ends."""
     if catalog.uncommitted is None:
         return set()
     before, states = catalog.uncommitted.levels[0].before, _states(catalog)
@@ -152,10 +151,10 @@ def closed_names(catalog: Catalog) -> set[str]:
 
 
 def is_confined(catalog: Catalog) -> bool:
-    """Whether uncommitted DDL affects only the statements that use one of the `locked_names`.
+    """Return whether uncommitted DDL affects only the statements that use one of the `locked_names`.
 
-    Triggers and changes to existing macros, types and sequences can affect others: defaults, checks and the WAL call
-    them, whatever a statement says.
+    Triggers and changes to existing macros, types and sequences can affect any statement, because defaults, checks and
+    the WAL use them implicitly.
     """
     if catalog.uncommitted is None:
         return True
@@ -191,9 +190,9 @@ def _storage(table: Table | None) -> object:
 
 
 def locked_names(catalog: Catalog) -> set[str]:
-    """The closed names, and those of the tables that others must not change, since an undoing would not fit then.
+    """Return `closed_names` plus the tables that other sessions must not write, since that would break a rollback.
 
-    These are all of which anything was changed, and all to which foreign keys lead from those.
+    These are all tables that the DDL changed, and all connected to them by foreign keys.
     """
     if catalog.uncommitted is None:
         return set()

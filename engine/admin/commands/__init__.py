@@ -1,1 +1,1 @@
-"""The admin commands, one module per family."""
+"""This package defines the admin commands, with one module per family."""

@@ -1,6 +1,6 @@
-"""Users, roles and rights: their grammar, meaning and right, for help and the reference.
+"""This module registers the role and privilege statements for HELP and the reference.
 
-Leaves to others: reading and doing them (`access/statements.py`, `commands/ddl/roles.py`).
+`access/statements.py` parses them, and `commands/ddl/roles.py` executes them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Commands about alerts: their rules, silences, and trying who hears of them."""
+"""These commands manage alert rules, silences and the webhook, and send test notifications."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _alerting(call: Call) -> Alerting:
     member = call.gateway.sessions.find(call.session)
     if member is None or member.client.protocol == EMBEDDED:
         return Alerting(call.gateway, call.execute)
-    # A client that needs no user is not the program, whose rules may read everything, files too.
+    # An anonymous client must not count as the embedding program, whose rules may read everything, even files.
     return Alerting(call.gateway, call.execute, member.client.user or PUBLIC)
 
 
@@ -53,7 +53,7 @@ def _level(call: Call) -> str | None:
 
 @contextmanager
 def _finding_mistakes(call: Call) -> Iterator[None]:
-    """The position of a mistake in the condition is told as one in the statement."""
+    """Convert an error position within the condition to a position within the statement."""
     try:
         yield
     except Error as error:

@@ -1,6 +1,6 @@
-"""Commands about the archive: its settings, base backups, finding a commit, and bringing a table back.
+"""These commands configure the archive, take base backups, list commits and restore tables.
 
-Leaves to others: doing them (`gateway/services/backups.py`), that they come to the primary (`cluster/forwarding`).
+They call `gateway/services/backups.py`, and `cluster/forwarding` routes them to the primary.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ _RESTORED = _columns(table_name="VARCHAR", rows="BIGINT", last_commit_at="TIMEST
 
 
 def _backups(call: Call, what: str) -> Backups:
-    """The archive, for a command that no transaction could take back, and that may have to wait for its locks."""
+    """Return the backup service, or raise 25001 inside a transaction.
+
+    The transaction could not undo the command, and the command might wait for the transaction's locks.
+    """
     if call.in_transaction:
         raise ProgrammingError(
             f"{what} cannot run inside a transaction block",

@@ -1,4 +1,4 @@
-"""Commands to the cluster: its settings, its primary, its nodes, its replicas."""
+"""These commands manage a cluster's settings, primary, nodes and replicas."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def _group(call: Call) -> str:
 
 
 def _identifier(text: str) -> str:
-    """The name that an expression is. Raises ProgrammingError."""
+    """Parse an expression that must be a single identifier. Raises ProgrammingError."""
     words = Words(text, "Use a node name from SHOW NODES, in double quotes if it is not a plain identifier.")
     name = words.name()
     words.finish()

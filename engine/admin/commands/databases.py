@@ -1,6 +1,6 @@
-"""Further databases of a server: their grammar, meaning and right, for help and the reference.
+"""This module registers CREATE DATABASE and DROP DATABASE for HELP and the reference.
 
-Leaves to others: reading and doing them (`parser/databases.py`, `commands/databases.py`).
+`parser/databases.py` parses them, and `commands/databases.py` executes them.
 """
 
 from __future__ import annotations

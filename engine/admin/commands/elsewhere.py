@@ -1,6 +1,6 @@
-"""Commands that are statements of a kind of their own: their grammar, meaning and right, for help and the reference.
+"""This module registers statements that are not of the kind ADMIN, for HELP and the reference.
 
-Leaves to others: reading and doing them (`parser`, `commands`).
+The `parser` package parses them, and the `commands` package executes them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Stopping what others do: a statement, a transaction, a session."""
+"""These commands stop another session's statement or transaction, or the session itself."""
 
 from __future__ import annotations
 

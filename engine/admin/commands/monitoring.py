@@ -1,4 +1,4 @@
-"""Commands about what a database tells of itself."""
+"""This module defines the command that resets statement statistics."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Statements that give rows another place: their grammar, meaning and right, for help and the reference.
+"""This module registers the resharding statements for HELP and the reference.
 
-Leaves to others: reading and doing them (`parser/resharding.py`, `cluster/resharding`).
+`parser/resharding.py` parses them, and `cluster/resharding` executes them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ COLUMNS = (
     Column("bytes", "BIGINT"),
     Column("seconds", "DOUBLE"),
 )
-"""Of what all of them give: a row for each task."""
+"""Every resharding statement returns these columns, with one row per task."""
 
 _GROUP = "Resharding"
 _HOW = "[CHECK | NOWAIT]"

@@ -1,4 +1,4 @@
-"""Commands to the server that serves the database."""
+"""These commands pause, resume, reload and shut down the server."""
 
 from __future__ import annotations
 

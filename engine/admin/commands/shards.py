@@ -1,4 +1,4 @@
-"""Where a key lives."""
+"""SHOW SHARD OF finds the shard that stores a key."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _COLUMNS = (
     Column("holds", "VARCHAR"),
     Column("database_shard", "INTEGER"),
     Column("file", "VARCHAR"),
-    Column("node", "VARCHAR"),  # Last, where a narrow terminal shows it.
+    Column("node", "VARCHAR"),  # A narrow terminal still shows the last column.
 )
 
 
@@ -25,7 +25,7 @@ def _shard_of(call: Call) -> Result:
     try:
         found = sharding.shard_for_expressions(name, call.arguments.values["value"])
     except Error as error:
-        error.position = None  # It counts in the query that works the values out.
+        error.position = None  # The position refers to the internal query that evaluates the values.
         raise
     return rows_result(_COLUMNS, [_row(found)], "SHOW")
 

@@ -1,6 +1,6 @@
-"""`SHOW x [WHERE …] [ORDER BY …] [LIMIT …]`: a query on a system table, for each system table and some by-names.
+"""This module registers `SHOW x [WHERE …] [ORDER BY …] [LIMIT …]` for the system tables and their aliases.
 
-Leaves to others: running them (`commands/utility.py`).
+`commands/utility.py` runs these commands as queries.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ _MONITORED = frozenset(
 )
 
 OF_BACKUPS = frozenset({"archive", "all_archive", "backups"})
-"""System tables for which the right BACKUP is enough, too."""
+"""The BACKUP privilege also suffices to read these system tables."""
 
 TABLES = OF_SHARDS | OF_THIS_NODE
-"""By name: the system tables but those of all nodes."""
+"""These are the system tables by name, except the cluster-wide ones."""
 
 RIGHTS: dict[str, Right | None] = {
     **{name: Right.MONITOR if name in _MONITORED else None for name in TABLES},
     **dict.fromkeys(LISTS.keys() - TABLES.keys(), Right.MONITOR),
 }
-"""By system table: the right to read it, by SHOW or in any other statement."""
+"""This maps each system table to the privilege needed to read it, through SHOW or any other statement."""
 
 _EXAMPLES = {
     "tables": "SHOW TABLES WHERE rows > 0 ORDER BY table_name",
@@ -80,10 +80,13 @@ def _command(word: str, table: str, help_text: str) -> Command:
 
 
 _SPELT = {"slow_queries": "SLOW QUERIES"}
-"""Lists whose names SHOW takes in another form."""
+"""SHOW spells the names of these tables differently."""
 _UNSHOWN = frozenset({"databases", "cluster_settings", "definitions", "sort_keys", "policies"})
-"""What SHOW calls otherwise: SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is short, and `.dump` prints definitions.
-`SHOW sort_keys` keeps describing a user's table of that name."""
+"""These tables have no SHOW command of the same name.
+
+SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is shorter, and `.dump` prints definitions. `SHOW sort_keys` keeps describing
+a user's table of that name.
+"""
 COMMANDS = (
     *(_command(name, name, table.help) for name, table in TABLES.items() if name not in _UNSHOWN),
     *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in BY_NAMES.items()),

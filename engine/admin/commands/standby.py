@@ -1,6 +1,6 @@
-"""PROMOTE: a standby takes the place of its source.
+"""PROMOTE makes a standby take over from its source.
 
-Leaves to others: doing it (`gateway/services/standby.py`), that it comes to the primary (`cluster/forwarding`).
+It calls `gateway/services/standby.py`, and `cluster/forwarding` routes it to the primary.
 """
 
 from __future__ import annotations

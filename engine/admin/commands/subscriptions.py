@@ -1,7 +1,7 @@
-"""CREATE, ALTER and DROP SUBSCRIPTION, in PostgreSQL's syntax.
+"""This module implements CREATE, ALTER and DROP SUBSCRIPTION, in PostgreSQL's syntax.
 
-They are for superusers: a connection string can reach any host, and name files and credentials of the server.
-Leaves to others: doing it (`gateway/services/subscriptions.py`), that it comes to the primary (`cluster/forwarding`).
+They require a superuser, because a connection string can reach any host and name the server's files and credentials.
+They call `gateway/services/subscriptions.py`, and `cluster/forwarding` routes them to the primary.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from ..command import Call, Command
 
 _GROUP = "Subscriptions"
 _WITHOUT_EFFECT = ("binary", "streaming", "synchronous_commit", "disable_on_error")
-"""Options that only tune PostgreSQL's own subscriber."""
+"""These options are ignored, since they only tune PostgreSQL's own subscriber."""
 _VERIFIED = tuple(
     Column(one.name, "BIGINT" if one.name.endswith("rows") else "VARCHAR") for one in fields(VerifiedTable)
 )
@@ -58,7 +58,7 @@ def _options(call: Call, known: Collection[str]) -> dict[str, str]:
             name = words.name().lower()
             options[name] = words.value() if words.take("=") else "true"
             words.finish()
-        except ProgrammingError:  # Without its text, which may be a misplaced password.
+        except ProgrammingError:  # Omit the option's text, which may be a misplaced password.
             raise ProgrammingError("syntax error in a subscription parameter", sqlstate="42601") from None
         if name not in known:
             raise NotSupportedError(

@@ -1,4 +1,4 @@
-"""The command that verifies a table's keys."""
+"""CHECK TABLE verifies a table's keys."""
 
 from __future__ import annotations
 

@@ -1,11 +1,11 @@
-"""Checksums of everything that a database holds, as of one moment: what replicas are compared by.
+"""This module computes checksums of a database at a consistent snapshot, for comparing replicas.
 
-Taking the moment is quick, and has its place in the order of commits. The work, about two microseconds a row, can be
-done elsewhere while commits go on.
-Promises: two databases that have run the same log up to the moment have the same checksums, whichever files their rows
-are in.
-Leaves to others: choosing the same moment on all nodes; that no definitions change while it is taken. On a replica that
-is the turn of an entry in the log, in a database of its own the write lock.
+Taking the snapshot is fast and is ordered with the commits. The checksums cost about two microseconds per row, and can
+be computed in another thread while commits continue. Two databases that have applied the same log up to the snapshot
+have the same checksums, whichever files hold their rows.
+
+The caller must choose the same position on all nodes, and exclude DDL while the snapshot is taken. A replica does so by
+taking it while applying a log entry, and a standalone database by holding the write lock.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
 
 
 class Moment:
-    """The committed rows of a database as they are when this is made. Used by one thread at a time; closed by its user.
+    """This is a snapshot of a database's committed rows. One thread at a time may use it.
 
-    Until then no checkpoint can be written of what changes meanwhile.
+    The caller must close it, since later writes cannot be checkpointed until then.
     """
 
     def __init__(self, gateway: Gateway) -> None:
-        """Raises errors.Error."""
+        """Take the snapshot. Raises errors.Error."""
         self._connection = gateway.instance.cursor()
         self._running = interruption.Running(partial(duck.interrupt, self._connection))
         try:
@@ -46,7 +46,7 @@ class Moment:
             raise
 
     def checksums(self) -> Checksums:
-        """Those of each table on each shard. Raises errors.Error."""
+        """Return the checksum of each table on each shard. Raises errors.Error."""
         self._running.enter()
         try:
             return {
@@ -63,11 +63,11 @@ class Moment:
         return checksum(self._connection, name, table.columns)
 
     def cancel(self) -> None:
-        """Have `checksums` raise QueryCanceledError, now or when it is called. Any thread may call this."""
+        """Make a current or future call of `checksums` raise QueryCanceledError. This is thread-safe."""
         self._running.cancel()
 
     def close(self) -> None:
-        """Let go of the rows."""
+        """Release the snapshot."""
         self._running.end()
         self._connection.close()
 
@@ -79,12 +79,12 @@ class Moment:
 
 
 def encode(checksums: Checksums) -> bytes:
-    """As bytes, for another node."""
+    """Serialize checksums for another node."""
     return json.dumps([[*part, found.rows, found.value] for part, found in checksums.items()]).encode()
 
 
 def decode(data: bytes) -> Checksums:
-    """What `encode` was given."""
+    """Deserialize the output of `encode`."""
     return {
         TablePart(schema, table, number): Checksum(rows, value)
         for schema, table, number, rows, value in json.loads(data)

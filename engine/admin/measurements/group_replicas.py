@@ -1,7 +1,7 @@
-"""How the replicas of all groups of nodes are, as the primary of each tells.
+"""This module collects the state of each replication group's replicas from the group's primary.
 
-Promises: asking takes a second at most. A group that does not answer has no replicas here.
-Leaves to others: which groups there are, and who should keep them (`gateway/services/groups.py`).
+It waits at most a second, and omits groups that do not answer. `gateway/services/groups.py` knows which groups exist
+and which nodes should host them.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _RECENT_S = 0.5
 
 
 class GroupReplica(NamedTuple):
-    """What a node keeps of a group: a row of `duckraft.group_replicas`, which tells what its parts mean."""
+    """This is a row of `duckraft.group_replicas`, which documents the fields."""
 
     group: str
     node: str
@@ -37,8 +37,8 @@ class GroupReplica(NamedTuple):
 
 
 def group_replicas(gateway: Gateway) -> list[GroupReplica]:
-    """By group and node. Of a node and the one of its name that it replaces, the one that is there."""
-    from ...consensus.coordination.groups import node_of_member  # Late: few databases have groups.
+    """Return all group replicas, sorted by group and node. If a node has been replaced, the live one is listed."""
+    from ...consensus.coordination.groups import node_of_member  # Imported lazily: rarely needed.
 
     names = () if gateway.groups is None else gateway.groups.names()
     replicas = (
@@ -51,7 +51,7 @@ def group_replicas(gateway: Gateway) -> list[GroupReplica]:
 
 
 class RecentReplicas:
-    """Those of a moment ago, for several metrics that are read one after the other. Safe for threads."""
+    """This thread-safe cache lets several metrics share one reading of the group replicas."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -59,7 +59,7 @@ class RecentReplicas:
         self._until_s = float("-inf")
 
     def read(self) -> Sequence[GroupReplica]:
-        """As `group_replicas`."""
+        """Return the result of `group_replicas`, cached for `_RECENT_S`."""
         if time.monotonic() > self._until_s:
             self._known = group_replicas(self._gateway)
             self._until_s = time.monotonic() + _RECENT_S

@@ -1,10 +1,11 @@
-"""Which built-in rules of alerts cannot be true now, as far as that is plain without a query.
+"""This module finds the built-in alerts that can be ruled out without running their queries.
 
-A query over system tables takes some milliseconds, and a dozen rules are due every second or two: a twentieth of a
-processor, for a cluster in good health.
-Promises: no rule is named whose condition is true. It asks no shard, and no other node but the primaries of groups.
-Leaves to others: the conditions (`monitoring/alerts/builtin.py`), looking at all rules now and then
-(`monitoring/alerts/watch.py`).
+A query on system tables takes a few milliseconds, and a dozen rules are due every second or two, which would cost a
+healthy cluster 5% of a CPU.
+
+A rule whose condition is true is never ruled out. No shard is queried, and no other node except the groups' primaries.
+`monitoring/alerts/builtin.py` defines the conditions, and `monitoring/alerts/watch.py` still evaluates all rules
+occasionally.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ _OF_SUBSCRIPTIONS = (
 _OF_GROUPS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
 _OF_AILMENTS = ("disk_full", "memory_low", "node_unwell")
 _SLIGHT_S = 1.0
-"""A lag, or a difference of clocks, that is far from what any rule minds."""
+"""A lag or clock skew below this is far from any rule's threshold."""
 
 
 def moot_alerts(gateway: Gateway) -> set[str]:
-    """The keys of those rules."""
+    """Return the keys of the built-in rules whose conditions cannot be true now."""
     moot = set(_of_cluster(gateway.cluster) if gateway.cluster is not None else _of_machine(gateway))
     if not gateway.catalog.archive.location:
         moot.update(_OF_ARCHIVE)
@@ -44,12 +45,12 @@ def moot_alerts(gateway: Gateway) -> set[str]:
         moot.update(_OF_SUBSCRIPTIONS)
     groups = gateway.groups
     if groups is None or not groups.names() or (gateway.makes_changes and groups.are_untroubled()):
-        moot.update(_OF_GROUPS, _of_transactions(gateway))  # Else those in groups count, too.
+        moot.update(_OF_GROUPS, _of_transactions(gateway))  # Otherwise, transactions in groups also count.
     return moot
 
 
 def is_untroubled(gateway: Gateway) -> bool:
-    """Whether a group gives the alerts of the metadata group nothing to find."""
+    """Return whether a group is healthy enough to trigger none of the metadata group's alerts."""
     watched = {"node_down", "replication_lag", "lock_wait", "transaction_in_doubt", *_OF_AILMENTS}
     return watched <= moot_alerts(gateway)
 
@@ -76,7 +77,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[str]:
 
 
 def _of_transactions(gateway: Gateway) -> Iterator[str]:
-    # One that has a resource here may still wait for its lease in the coordination store.
+    # A session that holds an advisory lock locally may still be waiting for its lease in the coordination store.
     if all(line.granted and line.resource[0] != "advisory" for line in gateway.transactions.locks.snapshot()):
         yield "lock_wait"
     if all(one.state is not State.IN_DOUBT for one in list(gateway.transactions.active.values())):

@@ -1,8 +1,7 @@
-"""The load on each shard of a table, from what statements have used of it.
+"""This module computes the load on each shard of a table from the accesses that `uses.py` finds.
 
-Promises: keys count for the shard that has them now, so that after a split the figures are at once those of the new
-shards. What is about no key counts for each shard that it has needed.
-Leaves to others: finding the uses (`uses.py`).
+A key counts toward the shard that holds it now, so the statistics are correct immediately after a split. An access
+without a key counts toward every shard that it needed.
 """
 
 from __future__ import annotations
@@ -22,14 +21,14 @@ if TYPE_CHECKING:
 
 
 def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[Use]) -> list[Shard]:
-    """The shards with their loads, parts and keys. numbers: for each part of the strategy, the shard that has it."""
+    """Return the shards with their loads, parts and keys. `numbers` maps each part of the strategy to its shard."""
     count = max(numbers) + 1
     reads, writes = [0.0] * count, [0.0] * count
     keyed: list[list[tuple[int, Use]]] = [[] for _ in range(count)]
     for use in uses:
         parts = _parts(strategy, use)
         shards = {numbers[part] for part in parts}
-        # Rows that are dealt out go to one shard, and a copy is read in one place.
+        # A round-robin write goes to only one shard, and a reference table is read in only one place.
         is_shared = strategy.kind == ("spread" if use.is_write else "reference")
         for shard in shards:
             (writes if use.is_write else reads)[shard] += use.rate / len(shards) if is_shared else use.rate
@@ -43,7 +42,7 @@ def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[Use
 
 
 def _parts(strategy: Strategy, use: Use) -> Sequence[int]:
-    """Those that were needed. The node that tells may know the table as it was a moment ago."""
+    """Return the parts that an access needed. The reporting node's layout of the table may be outdated."""
     if use.key is None:
         every = range(strategy.shard_count)
         return every if use.parts is None else [part for part in use.parts if part in every]
@@ -54,7 +53,7 @@ def _parts(strategy: Strategy, use: Use) -> Sequence[int]:
 
 
 def _keys(strategy: Strategy, keyed: Sequence[tuple[int, Use]]) -> tuple[Key, ...]:
-    """Each once, in their order."""
+    """Return the distinct keys in order, each with its older and its more recent load."""
     if not keyed:
         return ()
     types, middle_s = types_of(strategy.key), _middle_age_s(use for _, use in keyed)
@@ -75,7 +74,7 @@ def _keys(strategy: Strategy, keyed: Sequence[tuple[int, Use]]) -> tuple[Key, ..
 
 
 def _middle_age_s(uses: Iterable[Use]) -> float:
-    """The age that half of the load is younger than."""
+    """Return the median age of the accesses, weighted by rate."""
     youngest_first = sorted(uses, key=lambda use: use.age_s)
     left = sum(use.rate for use in youngest_first) / 2
     for use in youngest_first:

@@ -1,6 +1,6 @@
-"""What ails the machine that a database is on: a disk or a memory that is nearly full.
+"""This module detects health problems of the host: a disk or memory that is nearly full.
 
-Leaves to others: what ails the database itself (`proxy/node/health.py`), what follows from it.
+`proxy/node/health.py` detects problems of the database itself.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 Ailment = tuple[int, str]
-"""What it takes off a hundred, which is perfect health, and what it is."""
+"""A health problem is a penalty on the perfect health score of 100, and a description."""
 
 _DISK_LOW, _DISK_FULL = 0.05, 0.01
 _MEMORY_LOW = 0.03
 
 
 def ailments_of_machine(gateway: Gateway) -> list[Ailment]:
-    """Those at this moment. A database in memory has no disk."""
+    """Return the host's current health problems. The disk is not checked for an in-memory database."""
     return [*([] if gateway.directory is None else _disk(gateway.directory.path)), *_memory()]
 
 

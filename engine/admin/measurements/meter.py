@@ -1,7 +1,7 @@
-"""What one node knows by itself, and tells the others: what its clients use, its disk, the trends that it has seen.
+"""This module takes one node's measurements: its clients' table accesses, its disk space and the observed trends.
 
-Promises: what a node of another version tells and this one cannot read counts as not told.
-Leaves to others: bringing it to who asks (`Cluster.measured_elsewhere`), making one picture of it (`survey.py`).
+A reading from another version that cannot be decoded is ignored. `Cluster.measured_elsewhere` fetches readings from
+other nodes, and `survey.py` combines them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """Of one node. free_bytes, disk_bytes: None without a disk. trends: of the figures that it has surveyed."""
+    """A `Reading` holds one node's measurements.
+
+    `free_bytes` and `disk_bytes` are None without a disk. `trends` come from the node's own surveys.
+    """
 
     uses: Sequence[Use]
     free_bytes: int | None
@@ -35,7 +38,7 @@ class Reading:
 
 
 class Meter:
-    """That of a database: `gateway.shared(Meter)`. Safe for threads."""
+    """Each database has one thread-safe meter, obtained with `gateway.shared(Meter)`."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -44,7 +47,7 @@ class Meter:
         self._history = History()
 
     def read(self) -> Reading:
-        """What there is to tell now."""
+        """Return the node's current measurements."""
         catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
         with self._lock:
             if self._uses.version != catalog.version:
@@ -53,7 +56,7 @@ class Meter:
             return Reading(uses, *self._disk(), self._history.trends())
 
     def note(self, figures: Mapping[str, float | None]) -> Mapping[str, float]:
-        """Remember what a survey has found, as `History.note` does. The trends with that."""
+        """Record a survey's statistics with `History.note`, and return the updated trends."""
         with self._lock:
             self._history.note(time.monotonic(), figures)
             return self._history.trends()
@@ -67,7 +70,7 @@ class Meter:
 
 
 def encode(reading: Reading) -> bytes:
-    """For another node."""
+    """Serialize a reading for another node."""
     parts: list[bytes] = []
     uses = [list(use) for use in reading.uses]
     write_value(parts, [uses, reading.free_bytes, reading.disk_bytes, list(reading.trends.items())])
@@ -75,7 +78,7 @@ def encode(reading: Reading) -> bytes:
 
 
 def decode(told: bytes) -> Reading | None:
-    """What `encode` was given; None if that cannot be read. What later versions add at the ends is passed over."""
+    """Deserialize a reading, or return None if it is unreadable. Fields appended by later versions are ignored."""
     try:
         uses, free_bytes, disk_bytes, trends, *_ = read_value(told, 0)[0]
         return Reading([Use(*use[: len(Use._fields)]) for use in uses], free_bytes, disk_bytes, dict(trends))

@@ -1,4 +1,4 @@
-"""The metrics of a database besides those of its statements: sessions, transactions, shards, clients, replicas."""
+"""This module defines the metrics for sessions, transactions, shards, clients and replicas."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def _locks(gateway: Gateway) -> Readings:
 
 
 def _sizes(gateway: Gateway, size_of: Callable[..., int]) -> dict[int, int]:
-    """What all tables have on each shard of the database."""
+    """Return the total size of all tables on each database shard, as measured by `size_of`."""
     sizes = dict.fromkeys((shard.number for shard in gateway.catalog.shards), 0)
     for table in gateway.catalog.ready_tables():
         for number, place in enumerate(table.placements):
@@ -67,7 +67,7 @@ def _shard_bytes(gateway: Gateway) -> Readings:
 
 
 def _skew(gateway: Gateway) -> Readings:
-    # A shard that all tables have left is no reason to call the others too full.
+    # A shard that no table uses must not make the other shards look oversized.
     used = {
         home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
     }
@@ -76,7 +76,7 @@ def _skew(gateway: Gateway) -> Readings:
 
 
 def _of_listeners(figure: Callable[[Listener], float]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each protocol that the server speaks."""
+    """Return a metric reader that sums a value over the listeners of each protocol."""
 
     def read(gateway: Gateway) -> Readings:
         sums: Counter[str] = Counter()
@@ -88,7 +88,7 @@ def _of_listeners(figure: Callable[[Listener], float]) -> Callable[[Gateway], Re
 
 
 def _of_replicas(figure: Callable[[ReplicaState], float | None]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each replica, where it is known."""
+    """Return a metric reader for a value of each replica. Unknown values are omitted."""
 
     def read(gateway: Gateway) -> Readings:
         replicas = () if gateway.cluster is None else gateway.cluster.replicas()
@@ -99,7 +99,7 @@ def _of_replicas(figure: Callable[[ReplicaState], float | None]) -> Callable[[Ga
 
 
 def _of_nodes(figure: Callable[[NodeState], float]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each node."""
+    """Return a metric reader for a value of each node."""
 
     def read(gateway: Gateway) -> Readings:
         nodes = () if gateway.cluster is None else gateway.cluster.nodes()
@@ -109,7 +109,7 @@ def _of_nodes(figure: Callable[[NodeState], float]) -> Callable[[Gateway], Readi
 
 
 def _of_groups(figure: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each group of nodes."""
+    """Return a metric reader for a value of each replication group."""
 
     def read(gateway: Gateway) -> Readings:
         groups = () if gateway.groups is None else gateway.groups.states()
@@ -119,7 +119,7 @@ def _of_groups(figure: Callable[[GroupState], float]) -> Callable[[Gateway], Rea
 
 
 def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each replica of a group, where it is known."""
+    """Return a metric reader for a value of each group replica. Unknown values are omitted."""
 
     def read(gateway: Gateway) -> Readings:
         found = [((one.group, one.node), figure(one)) for one in gateway.shared(RecentReplicas).read()]
@@ -129,7 +129,7 @@ def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callab
 
 
 def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of the archive, if there is one and this node sends to it."""
+    """Return a metric reader for a value of the archive, reported only by the node that writes to it."""
 
     def read(gateway: Gateway) -> Readings:
         status = gateway.backups.status() if gateway.catalog.archive.location else None
@@ -140,7 +140,7 @@ def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Ga
 
 
 def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of a standby, on the node that follows the source."""
+    """Return a metric reader for a value of a standby, reported only by the node that follows the source."""
 
     def read(gateway: Gateway) -> Readings:
         is_primary = gateway.cluster is None or gateway.cluster.is_primary
@@ -151,7 +151,7 @@ def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway],
 
 
 def _of_subscriptions(figure: Callable[[SubscriptionStatus], float | None]) -> Callable[[Gateway], Readings]:
-    """Reads a figure of each subscription, on the node that runs them."""
+    """Return a metric reader for a value of each subscription, reported only by the node that runs them."""
 
     def read(gateway: Gateway) -> Readings:
         has_some = gateway.catalog.subscriptions and gateway.makes_changes
@@ -162,7 +162,7 @@ def _of_subscriptions(figure: Callable[[SubscriptionStatus], float | None]) -> C
 
 
 def _of_result_cache(figures: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
-    """Reads figures of the result cache, once it was given a size."""
+    """Return a metric reader for the result cache, which reports nothing until the cache has a size."""
     return lambda gateway: [] if gateway.result_cache is None else figures(gateway.result_cache)
 
 
@@ -181,7 +181,7 @@ def _certificates(gateway: Gateway) -> Readings:
 
 
 def _firing(gateway: Gateway) -> Readings:
-    from ...monitoring.alerts.states import State as StateOfAlert  # Late: no alerts, no states.
+    from ...monitoring.alerts.states import State as StateOfAlert  # Imported lazily: only alerts need it.
 
     alerts = gateway.alerts.board.snapshot().entries.values()
     firing = Counter(one.level for one in alerts if one.state.state is StateOfAlert.FIRING)

@@ -1,10 +1,8 @@
-"""One picture of the database, for the rules of `sharding/rebalancing`: what all nodes have measured, and the sizes of
-all shards.
+"""A survey combines all nodes' measurements and all shard sizes as input for `sharding/rebalancing/rules.py`.
 
-Promises: any node can make it. It takes two seconds for nodes and two for groups at most; who does not answer has no
-figures, and such a group counts as one without a primary. Trends are those of the primary, which surveys regularly;
-without a cluster, those of the surveys so far.
-Leaves to others: what follows from it (`sharding/rebalancing/rules.py`).
+Any node can take one. It waits at most two seconds for the nodes and two for the groups. A node or group that does not
+answer has no statistics, and such a group counts as having no primary. Trends come from the primary, which surveys
+regularly, or without a cluster from the earlier surveys.
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ Name = tuple[str, str]
 
 _ASK_S = 2.0
 _PLAIN = re.compile(r"(?!(?:check|nowait|if)$)[a-z_]\w*", re.ASCII | re.IGNORECASE)
-"""Names that statements about shards take without quotes."""
+"""Resharding statements accept these names without quotes."""
 _SIZES = """
     SELECT lower(table_schema), lower(table_name), system.main.sum(bytes)::BIGINT FROM duckraft.shards GROUP BY ALL
 """
@@ -44,7 +42,7 @@ _SIZES = """
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """state: for the rules. tables: each by itself, without those that are co-located, by schema and name."""
+    """`state` is the input of the rules. `tables` lists each table separately, without merging co-located ones."""
 
     state: State
     tables: Mapping[Name, Table]
@@ -52,7 +50,7 @@ class Survey:
 
 @dataclass(frozen=True, slots=True)
 class _Placed:
-    """A table. groups: of each part of its strategy; none if all nodes have it."""
+    """This pairs a table with the group of each part of its strategy. `groups` is empty if it is not distributed."""
 
     table: model.Table
     groups: tuple[str, ...] = ()
@@ -62,7 +60,7 @@ class _Placed:
 
 
 def survey(gateway: Gateway) -> Survey:
-    """Measure now. Raises errors.Error."""
+    """Measure the load and size of all nodes and shards. Raises errors.Error."""
     readings = _readings(gateway)
     told = ask_groups(
         gateway.groups, () if gateway.groups is None else gateway.groups.names(), _SIZES, _ASK_S
@@ -95,7 +93,7 @@ def _limits(gateway: Gateway) -> Limits:
 
 
 def _readings(gateway: Gateway) -> dict[str, Reading]:
-    """By node, of those that tell."""
+    """Return the readings of the nodes that answer, by node name."""
     cluster, own = gateway.cluster, gateway.shared(Meter).read()
     if cluster is None:
         return {model.LOCAL_NODE: own}
@@ -104,7 +102,7 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
 
 
 def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
-    """The tables with keys over shards, or that some refer to: in groups, each check would cross nodes."""
+    """Return the tables with cross-shard or foreign keys, whose checks would cross nodes if they were distributed."""
     kept = (
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
@@ -114,7 +112,7 @@ def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
 
 
 def _families(catalog: model.Catalog) -> list[list[_Placed]]:
-    """All tables; those that are co-located together."""
+    """Partition all tables into co-located sets."""
     placed = [*map(_Placed, catalog.ready_tables())]
     placed += [_Placed(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
     families: dict[tuple[object, ...], list[list[_Placed]]] = defaultdict(list)
@@ -135,7 +133,7 @@ def _measured(
     sizes: Mapping[tuple[str, Name], int],
     bound: Collection[Name],
 ) -> tuple[list[_Placed], list[Table], Table]:
-    """Tables that are co-located: each by itself, and all as one."""
+    """Return a set of co-located tables, the statistics of each, and their combined statistics."""
     tables: list[Table] = []
     for one in family:
         groups = list(dict.fromkeys(one.groups))
@@ -167,9 +165,9 @@ def _measured(
 
 
 def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
-    """Of the shards of a table of this database; nothing if it has been dropped or changed meanwhile.
+    """Return the shard sizes of a local table, or zeros if it was dropped or altered concurrently.
 
-    The rows are counted: DuckDB's estimates still have those that a split has taken away.
+    The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
     """
     try:
         with gateway.estimating() as connection:
@@ -182,7 +180,7 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
 
 def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:
     strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
-    if one.table.is_reference and groups:  # Each has a copy.
+    if one.table.is_reference and groups:  # Each group has a copy.
         reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
         return [Shard(at, reads=reads / len(groups), writes=writes) for at in range(len(groups))]
     numbers = [groups.index(group) for group in one.groups] or range(strategy.shard_count)
@@ -190,7 +188,7 @@ def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:
 
 
 def _written(table: model.Table) -> str:
-    """Its name in a statement."""
+    """Return a table's name for use in a statement, quoted only where necessary."""
     parts = (table.name,) if table.schema.lower() == "main" else (table.schema, table.name)
     return ".".join(part if _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
 
@@ -203,7 +201,10 @@ def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
 
 
 def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> Iterator[Node]:
-    """A group's load is on its primary. Tables that all have are written at the primary, and read where clients are."""
+    """Yield each node with its load and disk space.
+
+    A group's load counts toward its primary. Other tables are written on the primary, and read on the client's node.
+    """
     members = [] if gateway.cluster is None else gateway.cluster.nodes()
     nodes = [Node(one.name, one.zone, one.state == "draining", one.is_present) for one in members]
     grouped, primary = gateway.catalog.grouped, _primary(gateway)
@@ -236,7 +237,7 @@ def _primary(gateway: Gateway) -> str | None:
 
 
 def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading]) -> Survey:
-    """Note the figures, and add their trends."""
+    """Record the survey's statistics, and return the survey with their trends added."""
     state = found.state
     silent = {group.name for group in state.groups if group.primary is None}
     figures: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
@@ -263,6 +264,6 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
 
 
 def _figure(table: Table, shard: Shard) -> str:
-    """What the figures of a shard are remembered by. They begin anew when it is cut otherwise."""
+    """Return the key of a shard's history. It changes with the layout, which restarts the trends."""
     place = shard.group if shard.group != HOME else shard.number
     return f"{table.name}+{len(table.beside)} {place} {shard.parts}/{len(table.shards)}"

@@ -1,8 +1,9 @@
-"""Which tables, shards and keys the statements of a sample have used.
+"""This module finds the tables, shards and keys that sampled statements have accessed.
 
-Promises: a shape of statements is parsed once for each version of the catalog. What is not understood is left out, or
-counts for all shards of its table: nothing here fails for a text. Tables behind views and EXECUTE are not seen.
-Leaves to others: taking the sample (`monitoring/samples.py`), adding up (`survey.py`).
+Each statement shape is parsed once per catalog version. No text causes an error: anything not understood is omitted, or
+counts toward all shards of its table. Tables accessed through views or EXECUTE are not seen.
+
+`monitoring/samples.py` takes the samples, and `survey.py` aggregates the results.
 """
 
 from __future__ import annotations
@@ -30,16 +31,16 @@ from ...sharding import Interval, OneOf, Predicate, Value
 
 _SHAPES_MOST = 1024
 _KEYS_MOST = 8
-"""Of one statement: the first stand for the others."""
+"""Only this many keys of a statement are counted, and they stand in for the rest."""
 _CHANGES = ROW_WRITES | {StatementKind.COPY_FROM}
 _READS = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
 
 
 class Use(NamedTuple):
-    """What a statement has asked of a table, which is named as the catalog keeps it. rate, age_s: as of a `Sample`.
+    """This is one statement's access to a table, which is named by its catalog key.
 
-    key: a shard key that it has named, or at which its interval begins; else parts: those of the table's strategy that
-    it has needed, None for all.
+    `rate` and `age_s` are as in `Sample`. `key` is a shard key that the statement named, or the start of its interval.
+    Without a key, `parts` lists the needed parts of the table's strategy, or is None for all.
     """
 
     schema: str
@@ -53,7 +54,7 @@ class Use(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Mention:
-    """A table in a shape of statements. rows: the conditions on its key, for each row of VALUES or once."""
+    """This is a table reference in a statement shape. `rows` has its conditions, once or per row of VALUES."""
 
     table: Table
     is_write: bool
@@ -61,7 +62,7 @@ class _Mention:
 
 
 class Uses:
-    """Finds them for one catalog. One thread at a time."""
+    """This finds table accesses for one catalog version. It is not thread-safe."""
 
     def __init__(self, catalog: Catalog) -> None:
         self.version = catalog.version
@@ -69,7 +70,7 @@ class Uses:
         self._shapes: BoundedCache[str, Sequence[_Mention]] = BoundedCache(_SHAPES_MOST)
 
     def of(self, sample: Sample) -> list[Use]:
-        """Those of one statement."""
+        """Return the table accesses of one sampled statement."""
         shape, literals = fingerprint(sample.statement) or (sample.statement, None)
         mentions = self._shapes.get(shape)
         if mentions is None:
@@ -78,7 +79,7 @@ class Uses:
 
     def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
         text = shape
-        if literals is not None:  # Each says which one it is.
+        if literals is not None:  # Replace each literal with its index.
             text = with_literals(
                 shape, [f"'{at}'" if one[0] == "'" else str(at) for at, one in enumerate(literals)]
             )
@@ -104,7 +105,7 @@ class Uses:
 
 
 def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
-    """The first rows of an INSERT of VALUES, as conditions that they meet."""
+    """Return the first rows of an INSERT … VALUES as equality conditions."""
     values = root.args.get("expression")
     if not isinstance(root, exp.Insert) or not isinstance(values, exp.Values):
         return []
@@ -121,7 +122,7 @@ def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
 
 
 def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tuple[Comparison, ...]:
-    """Conditions whose literals are those of each statement of the shape."""
+    """Return the conditions with their literals turned into slots, which each statement of the shape fills."""
 
     def placed(constant: Constant) -> Constant:
         text = str(constant.literal)
@@ -158,7 +159,7 @@ def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> 
 
 
 def _named(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
-    """The values that conditions name of a column. A short interval loads the place at which it begins."""
+    """Return the values that predicates name for a column. A short interval counts as its lower bound."""
     for predicate in predicates:
         if isinstance(predicate, OneOf):
             return predicate.values

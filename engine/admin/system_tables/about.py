@@ -1,4 +1,4 @@
-"""`duckraft.version`, `duckraft.databases`, `duckraft.lists`: what this is, where it lies, how much of everything."""
+"""`duckraft.version`, `duckraft.databases` and `duckraft.lists` show versions, location and object counts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`duckraft.users`, `duckraft.grants`, `duckraft.audit`: who there is, what they may do, what they have done."""
+"""These system tables show roles, privileges, row-level security policies and the audit log."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _users(gateway: Gateway) -> Sequence[Row]:
 
 
 def _grants(gateway: Gateway) -> Sequence[Row]:
-    """Rights on the system, rights on objects, owners: in this order, each by role and object."""
+    """Return the rows for system privileges, object privileges and owners, in that order."""
     access = gateway.catalog.access
     on_system = [
         (role.name, right, "SYSTEM", None, None)

@@ -1,4 +1,4 @@
-"""`duckraft.transactions`, `duckraft.locks`, `duckraft.deadlocks`: what goes on in the database."""
+"""This module defines `duckraft.transactions`, `duckraft.locks` and `duckraft.deadlocks`."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ if TYPE_CHECKING:
 
 
 def _lock_rows(gateway: Gateway) -> list[Row]:
-    """The locks that are held or waited for, in the order of the queues."""
+    """Return the held and awaited locks, in queue order."""
     leased = {lock.name: lock for lock in held_locks(gateway.coordination)}
     rows = [_lock_row(line, leased) for line in gateway.transactions.locks.snapshot()]
     return rows + [_leased_row(lock) for lock in leased.values()]
 
 
 def _deadlock_rows(gateway: Gateway) -> list[Row]:
-    """The transactions of the last deadlocks, the last deadlock first."""
+    """Return the transactions of recent deadlocks, newest first."""
     deadlocks = reversed(gateway.transactions.locks.deadlocks())
     return [_deadlock_row(deadlock, wait) for deadlock in deadlocks for wait in deadlock.waits]
 
 
 def _transaction_rows(gateway: Gateway) -> list[Row]:
-    """Open transactions, the oldest first, then sessions that only read and have begun none."""
+    """Return the open transactions, oldest first, followed by sessions that are reading without one."""
     lines = gateway.transactions.locks.snapshot()
     waits = {line.session: line for line in lines if not line.granted}
     members = {member.name: member for member in gateway.sessions.members()}
@@ -76,7 +76,7 @@ def _wait(line: LockInfo | None) -> tuple[str | None, list[str]]:
 
 
 def _lock_row(line: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
-    """leased: the locks with a time to live, which are in the way of others with their names."""
+    """Return a lock's row. `leased` holds the locks with a TTL, which block advisory locks of the same name."""
     kind, *name = line.resource
     held = leased.get(str(name[0])) if kind == "advisory" and isinstance(name[0], str) else None
     return (
@@ -98,7 +98,7 @@ def _leased_row(lock: LeasedLock) -> Row:
 
 
 def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None, str | None]:
-    """What is locked: its kind, the table's schema and name, the shard, the key."""
+    """Split a locked resource into its kind, table schema, table name, shard and key."""
     match resource:
         case ("rows", str(schema), str(table), int(shard)):
             return "rows", schema, table, shard, None

@@ -1,4 +1,4 @@
-"""`duckraft.alerts`, `duckraft.alert_history`: the rules, how their alerts are, what was told of them."""
+"""`duckraft.alerts` and `duckraft.alert_history` show the alert rules, their states and past notifications."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WORST_FIRST = (State.FIRING, State.FAILING, State.PENDING, State.OK)
 
 def _alerts(gateway: Gateway) -> Sequence[Row]:
     watch = gateway.alerts
-    watch.start()  # A program that embeds the database and never asks pays nothing.
+    watch.start()  # Starting on demand costs nothing for an embedding program that never asks.
     rows: list[tuple[int, Row]] = []
     for key, rule in watch.rules().items():
         known, silenced_until = watch.board.state(key), watch.silenced_until(key)

@@ -1,4 +1,4 @@
-"""`duckraft.archive` and `duckraft.backups`: how far the archive is, and what it can restore."""
+"""`duckraft.archive` and `duckraft.backups` show the archive's progress and what it can restore."""
 
 from __future__ import annotations
 

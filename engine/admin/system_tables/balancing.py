@@ -1,6 +1,6 @@
-"""`duckraft.advice`, `duckraft.shard_load` and `duckraft.node_load`: what was measured, and what follows from it.
+"""`duckraft.advice`, `duckraft.shard_load` and `duckraft.node_load` show rebalancing advice and the measured load.
 
-Leaves to others: measuring (`measurements/survey.py`), the rules (`sharding/rebalancing/rules.py`).
+`measurements/survey.py` takes the measurements, and `sharding/rebalancing/rules.py` derives the advice.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ _DAY_S = 86_400
 
 
 def _survey(gateway: Gateway) -> Survey:
-    from ..measurements.survey import survey  # Late: it parses statements, and few programs ask.
+    # Imported lazily: it parses statements, and few programs need it.
+    from ..measurements.survey import survey
 
     return survey(gateway)
 

@@ -1,6 +1,6 @@
-"""`duckraft.nodes`, `duckraft.replicas` and their like: the cluster, as the node knows it that is asked.
+"""`duckraft.nodes`, `duckraft.replicas` and related tables show the cluster as the queried node sees it.
 
-A database without a cluster is one node that is its own primary; there is nothing in the other tables then.
+A standalone database appears as one node that is its own primary, and the other tables are empty.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def _replicas(gateway: Gateway) -> Sequence[Row]:
 
 
 def _replication(gateway: Gateway) -> Sequence[Row]:
-    """One row; without a primary, some of it is unknown."""
+    """Return the replication summary row. Some values are NULL without a primary."""
     if gateway.cluster is None:
         return []
     replicas = gateway.cluster.replicas()
@@ -100,7 +100,7 @@ def _replication(gateway: Gateway) -> Sequence[Row]:
 
 
 def _most(lags: Sequence[float | None]) -> float | None:
-    """The greatest; None if there is none, or one is unknown."""
+    """Return the maximum lag, or None if the list is empty or any lag is unknown."""
     known = [lag for lag in lags if lag is not None]
     return max(known) if known and len(known) == len(lags) else None
 

@@ -1,7 +1,7 @@
-"""`duckraft.all_sessions` and its like: what a system table has on each node of the cluster.
+"""Tables such as `duckraft.all_sessions` combine a system table's rows from every node of the cluster.
 
-Promises: a node that does not answer in time has one row that says why; those of the others are there.
-Leaves to others: asking them (`Cluster.rows_elsewhere`).
+`Cluster.rows_elsewhere` fetches the rows. A node that does not answer in time contributes one row with the error, and
+the other nodes' rows are still returned.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ OF_A_NODE = (
     *("statements", "statements_window", "slow_queries", "metrics", "audit"),
     *("events", "alerts", "alert_history", "archive", "certificates"),
 )
-"""The tables that tell something else on each node."""
+"""The contents of these tables differ between nodes."""
 
 _TIMEOUT_S = 0.5
-"""Other system tables are not to be had meanwhile."""
+"""The timeout is short because other system tables cannot be read meanwhile."""
 
 _WHERE = (
     Shown("node", "VARCHAR", "reporting node"),
@@ -38,12 +38,12 @@ _WHERE = (
 
 
 def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
-    """Those of all nodes. known: those of one."""
+    """Derive the cluster-wide tables from the per-node tables in `known`."""
     return [_table(known[name]) for name in OF_A_NODE]
 
 
 def _columns(table: SystemTable) -> tuple[Shown, ...]:
-    # An event is about a node, and seen by one.
+    # The node that an event concerns needs another column name than the node that reports it.
     return tuple(
         replace(column, name="about_node") if column.name == "node" else column for column in table.columns
     )

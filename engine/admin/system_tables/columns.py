@@ -1,4 +1,4 @@
-"""`duckraft.columns`: the columns of the tables, and which of them decide where a row lives."""
+"""`duckraft.columns` lists table columns and their positions in the shard key and primary key."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 
 def _place(name: str, key: Sequence[str]) -> int | None:
-    """Where a column stands in a key, from 1; None if it is not part of it."""
+    """Return a column's 1-based position in a key, or None if it is not part of the key."""
     folded = [one.lower() for one in key]
     return folded.index(name.lower()) + 1 if name.lower() in folded else None
 

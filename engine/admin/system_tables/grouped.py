@@ -1,7 +1,7 @@
-"""What system tables have of groups of nodes: to this database each is one shard of the tables over groups.
+"""This module builds system table rows for distributed tables, treating each replication group as one shard.
 
-Promises: rows and bytes are as the groups tell them now, and NULL where one does not.
-Leaves to others: asking them (`gateway/services/group_queries.py`).
+Row counts and sizes are fetched from the groups through `gateway/services/group_queries.py`, and are NULL for a group
+that does not answer.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ _COUNT = re.compile(r" SHARDS \d+$")
 
 
 def groups_of(one: GroupedTable) -> list[str]:
-    """The groups that keep a table, each once: its shards, in order."""
+    """Return the distinct groups that store a table, in shard order."""
     return list(dict.fromkeys(one.groups))
 
 
 def clause_of(one: GroupedTable) -> str:
-    """The clause of CREATE TABLE that shards a table so."""
-    # The number of shards follows from that of the groups, but where the clause says what is on each.
+    """Return the sharding clause of CREATE TABLE for a distributed table."""
+    # The shard count follows from the number of groups, unless the clause lists each shard's contents.
     clause = one.table.strategy.clause()
     if one.table.strategy.kind != "directory":
         clause = _COUNT.sub("", clause)
@@ -45,7 +45,7 @@ def clause_of(one: GroupedTable) -> str:
 
 
 def holds(one: GroupedTable, group: str) -> str:
-    """Which rows a group has, for people."""
+    """Return a readable description of the rows that a group stores."""
     strategy = one.table.strategy
     parts = [part for part, name in enumerate(one.groups) if name == group]
     if "hash" in strategy.kind and len(parts) > 1:
@@ -54,13 +54,13 @@ def holds(one: GroupedTable, group: str) -> str:
 
 
 def places_of(gateway: Gateway) -> Mapping[str, str]:
-    """By group, its name with the nodes that keep it, for people."""
+    """Map each group to a label with its name and nodes."""
     states = () if gateway.groups is None else gateway.groups.states()
     return {state.name: f"{state.name} ({', '.join(state.nodes)})" for state in states}
 
 
 def shard_rows_over_groups(gateway: Gateway, tables: Iterable[GroupedTable]) -> list[Row]:
-    """The rows of `duckraft.shards` that are about these tables."""
+    """Return the rows of `duckraft.shards` for these distributed tables."""
     tables = list(tables)
     if not tables:
         return []
@@ -95,7 +95,7 @@ def shard_rows_over_groups(gateway: Gateway, tables: Iterable[GroupedTable]) -> 
 def table_rows_over_groups(
     gateway: Gateway, tables: Iterable[GroupedTable], shards: Sequence[Row]
 ) -> list[Row]:
-    """The rows of `duckraft.tables` about these tables. shards: what `shard_rows_over_groups` says of them."""
+    """Return the rows of `duckraft.tables` for these tables. `shards` comes from `shard_rows_over_groups`."""
     return [
         (
             one.table.schema,
@@ -124,7 +124,7 @@ def refresh_row_counts(gateway: Gateway) -> None:
 
 
 def colocated_with(catalog: Catalog, one: GroupedTable) -> list[str]:
-    """The names of the tables whose equal keys are in the same groups."""
+    """Return the names of the tables that store equal keys in the same groups."""
     groups = sorted({group for other in catalog.grouped.values() for group in other.groups})
     tables = planned_over(catalog, groups).tables
     own = tables.get(one.table.key)  # It may have been dropped since it was listed.
@@ -135,14 +135,17 @@ _PUT = {
     "transactions": """* REPLACE (CASE WHEN state = 'prepared' AND session LIKE 'prepared duckraft.%'
         AND begun_at < now() - INTERVAL 20 SECOND THEN 'in doubt' ELSE state END AS state)"""
 }
-"""What of a system table is selected, if not all as it is. Whoever prepares over groups ends that at once, or others do
-soon after; what is still there waits for a group that nobody reaches."""
+"""These select lists replace `*` when a system table is read in a group.
+
+A prepared distributed transaction is resolved at once by its coordinator, or soon after by another node. If it lingers,
+it is waiting for an unreachable group, and so is shown as in doubt.
+"""
 
 
 def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
-    """What a system table has in the groups that answer, each session with the name of its group in front."""
+    """Return a system table's rows from the groups that answer, with each session prefixed by its group's name."""
     asked = f"FROM duckraft.{table.name} AS in_group WHERE session NOT IN"
-    # The session that asks is of no interest.
+    # Exclude the session that runs this query.
     others = f"(SELECT session FROM duckraft.sessions WHERE contains(statement, {quote_string(asked)}))"
     sql = f"SELECT {_PUT.get(table.name, '*')} {asked} {others}"
     groups = {group for one in gateway.catalog.grouped.values() for group in one.groups}
@@ -158,8 +161,8 @@ def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
 
 
 def rows_of(one: GroupedTable, shards: Sequence[Row]) -> int | None:
-    """How many rows a table has, by its rows of `duckraft.shards`; None if a group has not told."""
+    """Return a table's row count from its `duckraft.shards` rows, or None if a needed group has not answered."""
     counts = [row[7] for row in shards if (row[0], row[1]) == (one.table.schema, one.table.name)]
-    if one.table.is_reference:  # Each has all of them.
+    if one.table.is_reference:  # Each group has all rows.
         return max((count for count in counts if count is not None), default=None)
     return None if None in counts else sum(counts)

@@ -1,4 +1,4 @@
-"""`duckraft.jobs`: the tables with a TTL, and the materialized views that are refreshed on a schedule or compacted."""
+"""`duckraft.jobs` lists tables with a TTL, and materialized views that are refreshed on a schedule or compacted."""
 
 from __future__ import annotations
 

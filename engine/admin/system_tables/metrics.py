@@ -1,4 +1,4 @@
-"""`duckraft.metrics`: the figures that Prometheus reads, for SQL."""
+"""`duckraft.metrics` exposes the Prometheus metrics to SQL."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _metrics(gateway: Gateway) -> Sequence[Row]:
 
 
 def _as_map(labels: Mapping[str, str]) -> str:
-    """The text that DuckDB casts to a MAP."""
+    """Format labels as text that DuckDB can cast to a MAP."""
     quoted = (f"{name}={_quoted(value)}" for name, value in labels.items())
     return f"{{{', '.join(quoted)}}}"
 

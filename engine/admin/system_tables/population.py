@@ -1,8 +1,8 @@
-"""Filling the system tables that a statement reads.
+"""This module populates the system tables that a statement reads.
 
-They are ordinary tables in the gateway's memory, filled anew just before a statement reads them, so that they can be
-filtered, ordered and joined with anything. Functions in their place could not be described before they run.
-Leaves to others: what is in them (`shards.py`, `registry.py`).
+They are ordinary in-memory tables of the gateway, refilled just before a statement reads them, so they can be filtered,
+sorted and joined with anything. Functions could not be described without running them. `shards.py` and `registry.py`
+define the contents.
 """
 
 from __future__ import annotations
@@ -21,14 +21,17 @@ if TYPE_CHECKING:
     from .table import Content, SystemTable
 
 SCHEMA = "duckraft"
-"""Where they are; nothing else may be there."""
+"""This schema is reserved for the system tables."""
 
 _ROW_COUNTS = re.compile("duckdb_tables|estimated_size|reltuples", re.IGNORECASE)
 _MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*(?:"?(\w+)|/\*|--)', re.IGNORECASE)
 
 
 def system_tables_in(text: str) -> set[str]:
-    """The names, folded, of the system tables that a statement may read; an empty one where a comment hides it."""
+    """Return the lowercase names of the system tables that a statement may read.
+
+    An empty name stands for a table whose name follows a comment.
+    """
     return {name for name in _mentioned(text) if not name or name in shards.OF_SHARDS or name in _lists()}
 
 
@@ -38,12 +41,12 @@ def _mentioned(text: str) -> frozenset[str]:
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:
-    """Fill those that the statement `text` may read, if it may read any.
+    """Populate the system tables that the statement `text` may read.
 
-    Where it names nothing but `LISTS`, no shard is asked.
+    If it names only tables in `LISTS`, no shard is queried.
     """
     if gateway.catalog.grouped and _ROW_COUNTS.search(text):
-        from .grouped import refresh_row_counts  # Late: few databases have groups.
+        from .grouped import refresh_row_counts  # Imported lazily: few databases have groups.
 
         refresh_row_counts(gateway)
     names = sorted(system_tables_in(text))
@@ -54,7 +57,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
-    """Fill one of `LISTS`, whatever else the statement names: no shard can be in the way."""
+    """Populate only one table of `LISTS`, so that no shard can block the statement."""
     _fill_named(gateway, [name], asks_shards=False)
 
 
@@ -77,7 +80,7 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
 
 
 def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
-    """The lists of these names, each behind those that it reads."""
+    """Return the contents of the named tables, each after the tables that it reads."""
     found: list[Content] = []
     for name in dict.fromkeys(names):
         table = _lists().get(name)
@@ -85,7 +88,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
             found += _listed(gateway, table.reads)
             rows = table.contents(gateway)
             if table.in_groups and gateway.catalog.grouped:
-                from .grouped import rows_in_groups  # Late: few databases have groups.
+                from .grouped import rows_in_groups  # Imported lazily: few databases have groups.
 
                 rows = [*rows, *rows_in_groups(gateway, table)]
             found.append((table.definition, name, rows))
@@ -93,7 +96,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
 
 
 def _lists() -> dict[str, SystemTable]:
-    from .registry import LISTS  # Late: no other statement needs it.
+    from .registry import LISTS  # Imported lazily: only statements on system tables need it.
 
     return LISTS
 
@@ -103,7 +106,7 @@ def _fill(connection: duck.Connection, filled: Iterable[Content]) -> None:
     for definition, name, rows in filled:
         duck.execute(connection, definition)
         if rows:
-            # Column by column: a thousand rows take 7 ms, and one by one a second.
+            # Inserting a thousand rows takes 7 ms by column, but a second row by row.
             columns = [list(values) for values in zip(*rows, strict=True)]
             given = ", ".join(["unnest(?)"] * len(columns))
             duck.execute(connection, f"INSERT INTO memory.duckraft.{name} SELECT {given}", columns)

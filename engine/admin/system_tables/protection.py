@@ -1,4 +1,4 @@
-"""What statements may not touch: the schema of the system tables, and the databases that are the shards."""
+"""This module protects the system schema and the attached shard databases from users' statements."""
 
 from __future__ import annotations
 
@@ -38,13 +38,13 @@ _READING = frozenset(
     }
 )
 _BY_NAME = frozenset({StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT})
-"""Statements that would find, by a bare name, the macros that stand in front of DuckDB's catalog functions."""
+"""With an unqualified name, these statements would reach the macros that shadow DuckDB's catalog functions."""
 
 _SHARD = re.compile(r"(?:__)?duckraft_", re.IGNORECASE)
 
 
 def check_target(statement: Statement) -> None:
-    """Raise ProgrammingError if a statement would change what is duckraft's own."""
+    """Raise ProgrammingError if a statement would modify a system object."""
     if statement.kind in _READING:
         return
     lexemes = statement.lexemes
@@ -61,12 +61,12 @@ def check_target(statement: Statement) -> None:
             and "AS" not in statement.keywords
             and _SHARD.match(PurePath(lexeme.text[1:-1]).name)
         ):
-            # DuckDB would call the database as the file is called.
+            # DuckDB would name the database after the file.
             raise _refused(lexeme)
     first = start_of_target(lexemes)
     if statement.kind is StatementKind.ALTER and first < len(lexemes):
         is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
-        if is_home:  # Everything at the gateway is found by this name.
+        if is_home:  # All objects of the gateway are resolved through this name.
             raise _refused(lexemes[first])
     if statement.object_kind == "TRIGGER":
         first = next((at + 1 for at, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), first)
@@ -81,7 +81,7 @@ def check_target(statement: Statement) -> None:
 
 
 def check_may_create_in(schema: str) -> None:
-    """Refuse users the schema of incremental views: a table there would get the changed rows of any other."""
+    """Deny users the schema of incremental views, where a table could receive any other table's changed rows."""
     if schema.lower() == capture.SCHEMA and MAKER.get() not in ("", NO_USER):
         raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 

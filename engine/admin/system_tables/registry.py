@@ -1,9 +1,7 @@
-"""All system tables but those of `shards.py`: what goes on, who is there, what the server, the database and the
-cluster are.
+"""This is the registry of all system tables except those of `shards.py`.
 
-Promises: SHOW, its completion and the reference page are made from `LISTS`. None of them asks a shard, but that
-those of `balancing.py` count rows.
-Leaves to others: filling them (`population.py`).
+SHOW, its completion and the reference page are derived from `LISTS`. Most of these tables need no shard, but those of
+`balancing.py` count rows, and `sort_keys.py` scans sort keys. `population.py` fills the tables.
 """
 
 from __future__ import annotations
@@ -56,9 +54,9 @@ OF_THIS_NODE: dict[str, SystemTable] = {
         *metrics.TABLES,
     )
 }
-"""By name: those that tell of this node, or of what all nodes share."""
+"""These tables describe this node, or state that all nodes share."""
 
 LISTS = OF_THIS_NODE | {table.name: table for table in cluster_wide.tables(OF_THIS_NODE)}
-"""By name: these, and those that ask all nodes."""
+"""This adds the cluster-wide tables, which query all nodes."""
 
 __all__ = ["LISTS", "OF_THIS_NODE", "SystemTable"]

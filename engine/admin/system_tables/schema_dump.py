@@ -1,8 +1,8 @@
-"""`duckraft.definitions`: the statements that make the database again, without its rows.
+"""`duckraft.definitions` lists the DDL that recreates the database schema.
 
-Promises: run one after the other in an empty database they make everything that has a name and belongs to it, with its
-sharding and its comments; a sequence goes on where it is now.
-Leaves to others: the rows (`.dump` of the shell), all of it as files (`commands/files/export_database.py`).
+Run in order in an empty database, the statements create every named object with its sharding and comments. Sequences
+continue from their current values. The shell's `.dump` adds the rows, and `commands/files/export_database.py` exports
+everything to files.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 _NAME = "duckraft_definitions"
-"""What the outline is attached as. Only who fills system tables makes one, and they are filled one at a time."""
+"""The schema copy is attached under this name. One name suffices, since system tables are filled one at a time."""
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
@@ -43,7 +43,10 @@ def _definitions(gateway: Gateway) -> list[Row]:
 
 
 def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
-    """They come last, since a materialized view takes no rows. A view's follow those of its rollup tables."""
+    """Yield the DDL for table options. It comes last, since a materialized view accepts no rows.
+
+    A view's options follow those of its rollup tables.
+    """
     for key, options in sorted(
         gateway.catalog.options.items(), key=lambda one: (one[1].keeps_expired, one[0])
     ):
@@ -56,7 +59,7 @@ def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
 
 
 def _statement(gateway: Gateway, definition: Definition) -> str:
-    """Its text, with a semicolon; that of a table says how it is sharded, and which types were declared."""
+    """Return an object's DDL with a semicolon. A table's DDL includes its sharding and declared types."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     listed = gateway.find_listed((definition.schema, definition.name))
     # A distributed table of an earlier version may have a foreign key that only its groups know.
@@ -76,7 +79,7 @@ def _statement(gateway: Gateway, definition: Definition) -> str:
 
 
 def _spreads(gateway: Gateway) -> bool:
-    """Whether a table that says how it is sharded, but not where, is made over groups."""
+    """Return whether a table with a sharding clause but no placement would be distributed over groups."""
     cluster = gateway.cluster
     if cluster is None or gateway.groups is None:
         return False

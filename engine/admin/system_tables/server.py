@@ -1,4 +1,4 @@
-"""`duckraft.stats`, `duckraft.pools`, `duckraft.certificates`, `duckraft.state`: what the server tells of itself."""
+"""`duckraft.stats`, `duckraft.pools`, `duckraft.certificates` and `duckraft.state` describe the server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`duckraft.sessions` and `duckraft.clients`: who is connected, and what they do."""
+"""`duckraft.sessions`, `duckraft.clients` and `duckraft.progress` show the sessions and their statements."""
 
 from __future__ import annotations
 

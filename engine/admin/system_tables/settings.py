@@ -1,4 +1,4 @@
-"""`duckraft.settings`: every setting, duckraft's own and DuckDB's, as the session that asks has it."""
+"""`duckraft.settings` lists duckraft's and DuckDB's settings with their values in the current session."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""`duckraft.tables`, `duckraft.shards` and `duckraft.statistics`: what the shards hold.
+"""`duckraft.tables`, `duckraft.shards` and `duckraft.statistics` describe the contents of the shards.
 
-Row counts are exact, `bytes` is an estimate, `file_bytes` the size of the shard's file. `statistics` is a view that
-asks DuckDB.
+Row counts are exact, `bytes` is an estimate, and `file_bytes` is the size of the shard's file. `statistics` is a view
+of DuckDB's column statistics.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ _OF_COLUMNS = SystemTable(
 )
 
 OF_SHARDS = {table.name: table for table in (_TABLES, _SHARDS, _OF_COLUMNS)}
-"""By name: what they list. `contents` fills the first two."""
+"""These system tables read the shards. `contents` fills the first two."""
 
 _STATISTICS = """
     CREATE OR REPLACE VIEW memory.duckraft.statistics AS
@@ -113,7 +113,7 @@ def contents(
     rows = of_one_catalog(gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables()))
     tables = table_rows(gateway, gateway.catalog.ready_tables(), rows) if "tables" in names else []
     if gateway.catalog.grouped:
-        from .grouped import (  # Late: few databases have groups.
+        from .grouped import (  # Imported lazily: few databases have groups.
             shard_rows_over_groups,
             table_rows_over_groups,
         )
@@ -128,7 +128,7 @@ def contents(
 
 
 def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
-    """What `ask` gives; it asks anew if a table was dropped under it."""
+    """Return the result of `ask`, retrying if it fails while the catalog changes, as when a table is dropped."""
     while True:
         catalog = gateway.catalog
         try:
@@ -139,7 +139,7 @@ def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
 
 
 def _show_statistics(gateway: Gateway, connection: duck.Connection) -> None:
-    """Make the view of statistics anew if the tables may be others than when it was made."""
+    """Recreate the statistics view if the catalog has changed since it was created."""
     version = gateway.catalog.version
     if gateway.statistics.shown_version == version:
         return
@@ -153,7 +153,7 @@ def _show_statistics(gateway: Gateway, connection: duck.Connection) -> None:
 
 
 def _statistics_sql(table: Table, number: int) -> str:
-    """One row for each column of a shard that has rows."""
+    """Return a query that yields one row of statistics per column of a non-empty shard."""
     names = ", ".join(quote_string(column.name) for column in table.columns)
     kinds = ", ".join(quote_string(column.type) for column in table.columns)
     known = ", ".join(
@@ -166,7 +166,7 @@ def _statistics_sql(table: Table, number: int) -> str:
 
 
 def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[Table]) -> list[Row]:
-    """The rows of `duckraft.shards` that are about these tables."""
+    """Return the rows of `duckraft.shards` for these tables."""
     catalog = gateway.catalog
     rows: list[Row] = []
     for table in tables:
@@ -196,12 +196,12 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
 
 
 def _name(row: Row) -> tuple[str, str]:
-    """The table that a row is about."""
+    """Return the lowercase schema and name of the table that a row describes."""
     return (row[0].lower(), row[1].lower())
 
 
 def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:
-    """The rows of `duckraft.tables` about these tables. shards: what `shard_rows` says of them."""
+    """Return the rows of `duckraft.tables` for these tables. `shards` comes from `shard_rows`."""
     counts, colocated = Counter[tuple[str, str]](), defaultdict[object, list[Table]](list)
     for row in shards:
         counts[_name(row)] += row[7] or 0

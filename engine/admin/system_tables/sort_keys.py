@@ -1,4 +1,4 @@
-"""`duckraft.sort_keys`: how well each table is sorted, and the sort key that recent queries suggest."""
+"""`duckraft.sort_keys` shows how well each table is sorted, and the sort key that recent queries suggest."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _local_shards(gateway: Gateway) -> Iterator[Row]:
     """Yield a row like those of `_IN_GROUP` for each shard of a sorted table."""
-    from ...transactions.compaction.merge import blocks_by_group  # Late: few programs read this table.
+    from ...transactions.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
     from ...transactions.compaction.row_groups import located, row_groups, tables_on
     from ...transactions.compaction.sorted_runs import rows_in, runs_of
 
@@ -64,7 +64,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
 
 
 def _suggestions(gateway: Gateway) -> dict[_Key, SortKey]:
-    from ...planner.sort_advice import Filter, filters_in, suggested_key  # Late: it needs sqlglot.
+    from ...planner.sort_advice import Filter, filters_in, suggested_key  # Imported lazily: it needs sqlglot.
 
     catalog = replace(gateway.catalog, tables={table.key: table for table in gateway.catalog.listed_tables()})
     rates, weights = defaultdict[str, float](float), defaultdict[_Key, dict[Filter, float]](dict)

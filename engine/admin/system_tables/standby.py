@@ -1,4 +1,4 @@
-"""`duckraft.standby`: what a standby follows, and how far it has come."""
+"""`duckraft.standby` shows a standby's source and replay progress."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def as_of(status: StandbyStatus) -> datetime:
-    """Up to when a standby has all commits of its source."""
+    """Return the time up to which a standby has applied all commits of its source."""
     return datetime.fromtimestamp(0, UTC) + timedelta(microseconds=status.as_of_us)
 
 

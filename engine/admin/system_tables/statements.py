@@ -1,4 +1,4 @@
-"""`duckraft.statements`, `duckraft.statements_window`, `duckraft.slow_queries`: what statements cost."""
+"""`duckraft.statements`, `duckraft.statements_window` and `duckraft.slow_queries` show statement statistics."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _COLUMNS = (
 
 
 def statement_row(figures: Figures) -> Row:
-    """The row of a shape."""
+    """Return the `duckraft.statements` row for one statement shape."""
     calls, total_ms = figures.calls, figures.total_s * 1000
     return (
         figures.shape.statement,

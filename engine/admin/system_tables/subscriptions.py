@@ -1,4 +1,4 @@
-"""`duckraft.subscriptions`: the mirrors of PostgreSQL publications, and how far each is behind."""
+"""`duckraft.subscriptions` lists the mirrors of PostgreSQL publications and their lag."""
 
 from __future__ import annotations
 

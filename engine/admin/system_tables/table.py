@@ -1,4 +1,4 @@
-"""What a system table is."""
+"""This module defines the types that describe a system table."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 Content = tuple[str, str, Sequence[Row]]
-"""The statement that makes a table, its name, and its rows."""
+"""The content of a system table is its DDL, its name and its rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A column: its name, its DuckDB type, what it means."""
+    """A system table column has a name, a DuckDB type and a description."""
 
     name: str
     type: str
@@ -27,12 +27,12 @@ class Shown:
 
 @dataclass(frozen=True, slots=True)
 class SystemTable:
-    """A table `duckraft.<name>`.
+    """This describes the table `duckraft.<name>`.
 
-    help: what it lists, one sentence. rows: what it holds at this moment. query: for a view, what it reads in the
-    session that reads it; there are no rows then. reads: the system tables that the query reads. in_groups: whether
-    what the groups of nodes have there belongs to it, too. is_remote: whether its rows may be long in coming, so that
-    no other system table must wait for them.
+    - `help` is a one-sentence description, and `rows` returns the current rows.
+    - A view has a `query` instead, which runs in the reading session and uses the system tables in `reads`.
+    - With `in_groups`, the rows of the same table in the replication groups are included.
+    - `is_remote` means that the rows may be slow to arrive, so other system tables must not wait for them.
     """
 
     name: str
@@ -45,12 +45,12 @@ class SystemTable:
     is_remote: bool = False
 
     def contents(self, gateway: Gateway) -> Sequence[Row]:
-        """Its rows at this moment; none for a view."""
+        """Return the table's current rows. A view has none."""
         return () if self.rows is None else self.rows(gateway)
 
     @property
     def definition(self) -> str:
-        """The statement that makes it, empty."""
+        """Return the DDL that creates the empty table or the view."""
         if self.query:
             return f"CREATE OR REPLACE VIEW memory.duckraft.{self.name} AS {self.query}"
         columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in self.columns)
@@ -58,10 +58,10 @@ class SystemTable:
 
 
 def time_of(seconds: float) -> datetime:
-    """A moment in seconds since 1970, as a TIMESTAMPTZ."""
+    """Convert a Unix time to a TIMESTAMPTZ value."""
     return datetime.fromtimestamp(seconds, UTC)
 
 
 def rounded(figure: float | None) -> float | None:
-    """A time as people read it: the digits behind the third mean nothing, and take the room of other columns."""
+    """Round a duration to three decimals, since more digits are noise and crowd out other columns."""
     return None if figure is None else round(figure, 3)

@@ -1,4 +1,4 @@
-"""`duckraft.tasks`: what gives rows another place, and how far it is. Every node tells the same, from its catalog."""
+"""`duckraft.tasks` shows resharding tasks and their progress. It reads the catalog, so all nodes agree."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def shown_names(names: Iterable[TableKey]) -> str:
-    """The tables of a task, for people."""
+    """Format the table names of a task for display."""
     return ", ".join(name if schema == "main" else f"{schema}.{name}" for schema, name in names)
 
 

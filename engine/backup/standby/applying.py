@@ -1,13 +1,12 @@
-"""The changes of a source become the standby's own commits and catalogs: its logs and replicas need nothing new.
+"""This module applies a source's changes as the standby's own commits and catalogs.
 
-Each commit renews the place in the reference shard (`gateway/shards/standby_position.py`), each catalog has its own;
-the standby is at the later of the two. A catalog with a pending change is held until the commit that makes it has come,
-and both are then made as any change of several shards is. Until then the place from which to read anew stays before
-that catalog.
+The standby's logs and replicas therefore need no special handling. Each commit updates the replay position in the
+reference shard (`gateway/shards/standby_position.py`), each catalog stores its own, and the later of the two counts. A
+catalog with pending DDL is buffered until the DDL's commit arrives, and both are then applied like any multi-shard DDL.
+Until then, the resume position stays before that catalog.
 
-Promises: whenever it is stopped, by a crash or a failover too, the next `Applier` goes on without doing anything twice
-or leaving anything out. Readers see whole transactions, and none without those before it.
-Leaves to others: reading the archive, and trying again (`standby.py`).
+After any stop, including a crash or failover, the next `Applier` continues without repeating or skipping anything.
+Readers see whole transactions, in order. `standby.py` reads the archive and handles retries.
 """
 
 from __future__ import annotations
@@ -40,19 +39,19 @@ from ...transactions.writer import LARGE_BYTES, ShardWriter
 
 TOGETHER = 512
 TOGETHER_BYTES = 1 << 20
-"""So many commits, or so much of them, are made one at most."""
+"""Commits are merged into one, up to this count or size."""
 
 _LOCK_S = 1.0
 _DDL_VERBS = ("ALTER", "CREATE", "DROP", "COMMENT")
 
 
 def place_of(gateway: Gateway, source: Source) -> Place:
-    """How far a standby has come. Raises errors.Error."""
+    """Return a standby's replay position. Raises errors.Error."""
     return _later(source.place, _place_of_shards(gateway, source))
 
 
 def check_can_follow(catalog: Catalog) -> None:
-    """Raise NotSupportedError for a catalog of the source of whose tables the log does not have all rows."""
+    """Raise NotSupportedError if the source has distributed tables, whose rows are not in its log."""
     if catalog.grouped:
         name = next(iter(catalog.grouped.values())).table.name
         raise NotSupportedError(
@@ -63,19 +62,19 @@ def check_can_follow(catalog: Catalog) -> None:
 
 
 def settle(gateway: Gateway) -> None:
-    """Conclude, or take back, a change of definitions in which an `Applier` has failed. Raises errors.Error."""
+    """Finish or roll back DDL during which an `Applier` failed. Raises errors.Error."""
     with gateway.write_lock:
         if (noted := gateway.catalogs.noted) is not None:
             for store in list(gateway.transactions.stores.values()):
-                store.check()  # Else its log may have a commit that it does not show.
+                store.check()  # Otherwise its log may have a commit that is not visible.
             settled = settled_in_standby(gateway, noted)
             follow(gateway, settled, lambda: gateway.catalogs.keep(settled), is_shown=True)
 
 
 class Applier:
-    """Used by one thread, and of no more use once a method has raised errors.Error.
+    """An applier is used by one thread, and must be discarded once a method raises errors.Error.
 
-    turn: held while it changes anything. check: raises errors.Error if it is to change nothing more.
+    It holds the lock `turn` while it changes anything. `check` raises errors.Error when it must stop.
     """
 
     def __init__(
@@ -97,15 +96,15 @@ class Applier:
 
     @property
     def place(self) -> Place:
-        """How far it has come."""
+        """Return the current replay position."""
         return _later(self._source.place, self._of_shards)
 
     def close(self) -> None:
-        """Give up the connections."""
+        """Close the connections."""
         self._connections.close()
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Make those that the standby does not have, in their order."""
+        """Apply, in order, the changes that the standby does not have yet."""
         for change in changes:
             self._check()
             if isinstance(change, CatalogChange):
@@ -117,14 +116,14 @@ class Applier:
         self.finish()
 
     def finish(self) -> None:
-        """Make the commits that wait for more to come, unless they are a part of a pending change."""
+        """Apply the batched commits, unless they are part of pending DDL."""
         if not self._waiting or self._held is not None:
             return
         commits, self._waiting, self._waiting_bytes = self._waiting, [], 0
         self._commit(commits)
 
     def rest_at(self, place: Place) -> None:
-        """Note that the source has changed nothing up to a place, so that the log before it may expire."""
+        """Record that the source was idle up to a position, so that the log before it may expire."""
         if self._held is None:
             with self._turn, self._gateway.write_lock:
                 self._put_in_force(self._gateway.catalog, place)
@@ -146,7 +145,7 @@ class Applier:
                 self._put_in_force(catalog, _place_at(change))
 
     def _put_in_force(self, catalog: Catalog, place: Place) -> None:
-        """The caller has the turn and the write lock."""
+        """Save and adopt a catalog of the source. The caller holds `turn` and the write lock."""
         gateway, before = self._gateway, self._gateway.catalog
         source = replace(self._source, place=place)
         after = replace(self._as_own(catalog, source), pending=None)
@@ -171,7 +170,7 @@ class Applier:
         crashpoints.reach("standby-saved")
 
     def _lacking(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
-        """The shards that have not made a change, not even by these writers."""
+        """Return the shards that have not applied the pending DDL, counting the uncommitted work of `writers`."""
         with self._gateway.asking(about_rows=False) as connection:
             return [
                 home
@@ -181,7 +180,7 @@ class Applier:
             ]
 
     def _check_is_ours(self) -> None:
-        """Raise errors.Error unless all is as this applier has left it: its node may have been a replica meanwhile."""
+        """Raise errors.Error if another node has advanced the standby, as it can while this node is a replica."""
         self._check()
         if self._gateway.catalog.standby != self._source:
             raise SerializationError("another node applied the source's WAL concurrently")
@@ -190,12 +189,12 @@ class Applier:
 
     def _take_commit(self, commit: Commit) -> None:
         if self._held is not None:
-            # A source that has crashed in such a change makes it shard by shard: these commits wait for each other.
+            # A source that crashed during DDL redoes it shard by shard, so those commits must be applied together.
             self._waiting.append(commit)
             if self._commit_held(*self._held):
                 self._waiting = []
             return
-        # DuckDB cannot do all in one transaction that it did in several, such as index rows that have just changed.
+        # DuckDB cannot combine everything in one transaction, such as indexing rows that were just modified.
         is_alone = commit.size_bytes > TOGETHER_BYTES or _defines(commit)
         if is_alone:
             self.finish()
@@ -207,7 +206,7 @@ class Applier:
             self._conclude_replacement()
 
     def _conclude_replacement(self) -> None:
-        """Show a table under the name that its shards have given it. The source's catalog may be long in coming."""
+        """Rename a replacement table as its shards have, since the source's catalog may be slow to arrive."""
         gateway = self._gateway
         with self._turn, gateway.write_lock:
             for table in gateway.catalog.tables.values():
@@ -237,7 +236,7 @@ class Applier:
             self._of_shards = place
 
     def _commit_held(self, catalog: Catalog, pending: PendingChange) -> bool:
-        """Make the commits that wait, unless only some shards would have the pending change then; whether it has."""
+        """Apply the batched commits and return True, unless that would leave the pending DDL on only some shards."""
         gateway, last = self._gateway, _place_at(self._waiting[-1])
         place = replace(last, resume=self.place.resume)
         with self._turn, gateway.write_lock:
@@ -269,7 +268,7 @@ class Applier:
         return transactions.changing(f"following {self._source.location}")
 
     def _run(self, transaction: Transaction, commits: Sequence[Commit], place: Place) -> None:
-        """Do what commits have done, in an open transaction."""
+        """Replay the operations of commits in an open transaction."""
         own = self._connections.transactions
         numbers = {number for commit in commits for number in commit.shards}
         self._lock_rows(transaction, numbers)
@@ -279,7 +278,8 @@ class Applier:
                 one for commit in commits for one in commit.operations()
             )
             if len(commits) > 1:
-                operations = sorted(operations, key=lambda one: one[0])  # So that more inserts become one.
+                # Grouping by shard lets more inserts be merged.
+                operations = sorted(operations, key=lambda one: one[0])
             for number, some in groupby(operations, key=lambda one: one[0]):
                 self._repeat(writers[number], (operation for _, operation in some))
         self._check_is_ours()
@@ -292,14 +292,14 @@ class Applier:
         ):
             self._check()
             writer.keyed.apply(operation, settings)
-            writer.record(replace(operation, head=0))  # It is joined enough.
+            writer.record(replace(operation, head=0))  # The operation needs no further merging.
             size_bytes += _size_bytes(operation)
             if size_bytes >= LARGE_BYTES:
                 writer.log_pending()
                 size_bytes = 0
 
     def _lock_rows(self, transaction: Transaction, numbers: set[int]) -> None:
-        """Wait for SERIALIZABLE readers of these shards. The log does not tell which tables a commit changes."""
+        """Wait for SERIALIZABLE readers of these shards. The log does not say which tables a commit writes."""
         locks = self._gateway.transactions.locks
         for table in self._gateway.catalog.ready_tables():
             try:
@@ -313,7 +313,7 @@ class Applier:
 
 
 class _HalfMadeError(Exception):
-    """Rolls back what has brought a pending change to some of its shards."""
+    """This rolls back a transaction that applied pending DDL to only some of its shards."""
 
 
 def _place_of_shards(gateway: Gateway, source: Source) -> Place | None:
@@ -334,14 +334,14 @@ def _defines(commit: Commit) -> bool:
 
 
 def _size_bytes(operation: Operation) -> int:
-    """About how much memory it takes besides its rows, which a writer counts itself."""
+    """Estimate an operation's memory use without its rows, which the writer counts itself."""
     given = operation.parameters or ()
     values = given.values() if isinstance(given, Mapping) else given
     return len(operation.sql) + sum(len(one) if isinstance(one, str | bytes) else 8 for one in values)
 
 
 def catalog_in(change: CatalogChange) -> Catalog:
-    """The source's. Raises LogDamagedError."""
+    """Decode a catalog of the source. Raises LogDamagedError."""
     try:
         return decode(change.data)
     except ValueError as error:

@@ -1,7 +1,7 @@
-"""The directory of a new standby: a restored one whose catalog tells what it follows, and from where on.
+"""This module creates a standby: a restored directory whose catalog records its source and replay position.
 
-Promises: it is a standby from the moment at which it is a database, or the directory stays empty.
-Leaves to others: restoring (`backup/restoring.py`), following, which begins when it is opened (`standby.py`).
+The directory either becomes a standby atomically or stays empty. `backup/restoring.py` restores it, and `standby.py`
+starts replay when it is opened.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from .applying import catalog_in, check_can_follow
 
 
 class _PendingError(OperationalError):
-    """The log ends in a change of definitions, from which a standby would have no way back."""
+    """The log ends in the middle of DDL, which a standby would be unable to roll back."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -46,7 +46,7 @@ def make_standby(
     threads: int | None = None,
     memory_limit: str | None = None,
 ) -> Restoration:
-    """Make one of all that an archive has, in a directory that is missing or empty. Raises errors.Error."""
+    """Create a standby from the whole archive, in a missing or empty directory. Raises errors.Error."""
     objects = Objects.open(location, key_file).patient(interruption.check)
     followed, base = choose(objects, LATEST, timeline)
     source = Source(objects.location, followed.name, str(Path(key_file).absolute()) if key_file else "")
@@ -79,7 +79,7 @@ def _following(source: Source, catalog: Catalog, restored: Restored) -> Catalog:
 
 
 def _before_pending(timeline: Timeline, base: BaseBackup) -> int:
-    """The position before the last change of definitions that was noted behind a base backup began."""
+    """Return the position just before the last pending DDL began, but not before the end of the base backup."""
     position, was_pending = base.end, False
     with Changes(timeline, base.start) as changes:
         for change in changes.read():

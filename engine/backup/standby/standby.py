@@ -1,10 +1,10 @@
-"""The thread that has a standby follow its source, and the end of that.
+"""This module runs a standby's replay thread, and promotes the standby.
 
-It works in the process that is the standby's primary. All that it must remember is in the database, so whoever is the
-primary next goes on. Whatever fails is tried again, and is told by `status` meanwhile.
-Promises: nothing of the source is applied once the database is promoted. Nobody waits for the store but who wants all
-that it has.
-Leaves to others: making the changes (`applying.py`), refusing those of sessions (`catalog/standby.py`).
+Replay runs on the standby's primary. All its state is in the database, so the next primary can continue. Failures are
+retried, and `status` reports them meanwhile. Nothing from the source is applied after promotion. Only a promotion that
+asks to catch up waits for the store.
+
+`applying.py` applies the changes, and `catalog/standby.py` rejects sessions' writes.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ from .applying import Applier, place_of, settle
 log = logging.getLogger("duckraft.standby")
 
 LOOK_S = 0.25
-"""Between two looks at the log; the source adds to it each second."""
+"""The log is polled at this interval. The source appends to it every second."""
 TIMELINES_S = 10.0
-"""Between two looks at which timelines there are."""
+"""The archive's timelines are listed at this interval."""
 REST_US = 60_000_000
-"""The place is saved at least so often, by the source's clock."""
+"""The replay position is saved at least this often, by the source's clock."""
 
 AGAIN_S = 1.0
 _STEP_S = 0.02
@@ -53,16 +53,16 @@ _NEW_STANDBY = "Create a new standby with duckraft restore --follow."
 
 @dataclass(frozen=True, slots=True)
 class _Round:
-    """One reading of the log to its end. begun_at: by the monotonic clock. error: what has ended it before."""
+    """A round reads the log to its end, unless `error` stops it. `begun_at` is a monotonic time."""
 
     begun_at: float = 0.0
     error: Error | None = None
 
 
 class Standby:
-    """The `StandbyControl` of a database, running until `close`. Safe for threads.
+    """This is a database's thread-safe `StandbyControl`, which runs until `close`.
 
-    on_promoted: starts what a database does by itself that takes changes.
+    `on_promoted` starts the background work of a writable database.
     """
 
     def __init__(self, gateway: Gateway, on_promoted: Callable[[], None]) -> None:
@@ -70,23 +70,24 @@ class Standby:
         self._gateway = gateway
         self._on_promoted = on_promoted
         self._turn = interruption.CancellableLock()
-        """Held by whoever applies something, or promotes."""
+        """This lock is held while applying changes or promoting."""
         self._reading: tuple[Timeline, Changes, Applier] | None = None
         self._last = _Round()
         self._until_us = 0
         self._astray: Error | None = None
-        """Why the timeline may not be the source's any more."""
+        """This explains why the source may no longer be writing to the followed timeline."""
         self._listed_at = -math.inf
         self._asked_at = -math.inf
-        """When somebody has last asked for all that there is, by the monotonic clock."""
+        """A catch-up was last requested at this monotonic time."""
         self._is_closed = False
         self._wake = threading.Event()
-        self._at_exit: Callable[[], None] = lambda: self.close()  # A forked child finds another method.
+        # The lookup is deferred, because a forked child replaces `close`.
+        self._at_exit: Callable[[], None] = lambda: self.close()
         self._thread = start_thread(self._run, name="duckraft-standby", daemon=True)
         atexit.register(self._at_exit)
 
     def status(self) -> StandbyStatus | None:
-        """As in `StandbyControl`. Only the primary knows of trouble, and how long the source has been idle."""
+        """Return the replay status, or None after promotion. Only the primary knows of errors and idle time."""
         source = self._gateway.catalog.standby
         if source is None:
             return None
@@ -97,7 +98,7 @@ class Standby:
         return StandbyStatus(source.location, source.timeline, place.position, as_of_us, lag_s, trouble)
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
-        """As in `StandbyControl`."""
+        """Make the standby writable. With `waits`, the rest of the archive is applied first."""
         self._check()
         if waits:
             self._catch_up()
@@ -108,7 +109,8 @@ class Standby:
             if status is None:
                 raise InternalError("standby was promoted concurrently")
             interruption.decide()
-            # In a context of its own: neither does a cancel stop it, nor does the user own what comes back.
+            # In a fresh context, a cancel cannot stop the takeover, and the user does not become the owner of recovered
+            # objects.
             contextvars.Context().run(_take_over, self._gateway)
         log.info('promoted at position %d of "%s"', status.position, status.source)
         self._wake.set()
@@ -116,7 +118,7 @@ class Standby:
         return status
 
     def close(self) -> None:
-        """As in `StandbyControl`. A store that does not answer is not waited for."""
+        """Stop replay, without waiting for an unresponsive store."""
         atexit.unregister(self._at_exit)
         self._is_closed = True
         self._wake.set()
@@ -125,7 +127,7 @@ class Standby:
         self._thread.join(_CLOSE_S)
 
     def _catch_up(self) -> None:
-        """Return when all is applied that the archive has now. Raises errors.Error."""
+        """Wait until everything now in the archive is applied. Raises errors.Error."""
         self._asked_at = asked_at = time.monotonic()
         self._wake.set()
         for _ in attempts(None, _STEP_S):
@@ -143,7 +145,7 @@ class Standby:
             )
 
     def _check(self) -> None:
-        """Raise errors.Error unless it is for this process to follow."""
+        """Raise errors.Error unless this process is the primary of an open standby."""
         gateway = self._gateway
         if self._is_closed:
             raise QueryCanceledError("the database is being closed")
@@ -161,7 +163,7 @@ class Standby:
         cluster = self._gateway.cluster
         return self._gateway.transactions.cluster_log is None if cluster is None else cluster.is_primary
 
-    # All below is done by the thread.
+    # The following methods run in the replay thread.
 
     def _run(self) -> None:
         while not self._is_closed and (source := self._gateway.catalog.standby) is not None:
@@ -179,7 +181,7 @@ class Standby:
         begun_at = time.monotonic()
         try:
             self._follow(source)
-        except Exception as error:  # A fault of ours must show, and not end the thread unnoticed.
+        except Exception as error:  # A bug must be reported, and not silently end the thread.
             failure = as_error(error)
             self._stop_reading()
             is_new = self._last.error is None or self._last.error.message != failure.message
@@ -217,7 +219,7 @@ class Standby:
 
 
 def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
-    """What is new. If the reading fails, what came before is made all the same. Raises errors.Error."""
+    """Yield the new changes. If reading fails, those already read are still applied. Raises errors.Error."""
     try:
         yield from changes.read()
     except Error as error:
@@ -228,7 +230,10 @@ def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
 
 
 def _astray(timeline: Timeline, own: str) -> Error | None:
-    """Why the source may write to a timeline no longer. own: that of the standby's archive. Raises errors.Error."""
+    """Return an error if the source may have left a timeline, or else None. Raises errors.Error.
+
+    `own` is the timeline of the standby's own archive, which is ignored.
+    """
     names = [one.name for one in timelines(timeline.objects) if one.name != own]
     where = f'the archive "{timeline.objects.location}"'
     if timeline.name not in names:
@@ -245,14 +250,14 @@ def _astray(timeline: Timeline, own: str) -> Error | None:
 
 
 def _take_over(gateway: Gateway) -> None:
-    """Be a standby no longer, and do what opening does behind a crash. The caller holds the write lock.
+    """Promote the standby, and finish incomplete work as crash recovery does. The caller holds the write lock.
 
-    One change of the catalog decides it: whoever opens the database behind that, or becomes its primary, does the rest.
-    Raises errors.Error.
+    One catalog change is the commit point. After it, the next startup or the next primary can do the rest. Raises
+    errors.Error.
     """
     transactions, catalog = gateway.transactions, gateway.catalog
     promoted = replace(catalog.next_version(), standby=None, subscriptions=of_copy(catalog.subscriptions))
-    # First all that has to be so when the first session comes to change something.
+    # First set up everything that the first write will need.
     for sequence in catalog.sequences:
         gateway.sequences.pass_block(sequence)
     if catalog.uncommitted is not None:

@@ -1,9 +1,10 @@
-"""RESTORE TABLE: the database is restored in a scratch place, and one transaction makes the table and fills it.
+"""RESTORE TABLE restores the database in a scratch folder, then creates and loads the table in one transaction.
 
-That runs in a session of its own, which may everything: who asks needs no right on the table, and gets none.
-Promises: the table is there whole, or not at all, also after a crash; replicas and the archive get it as any other.
-What does not fit is told without the values of rows.
-Leaves to others: what is made (`plan.py`), for whom (`fate.py`), how rows come (`rows.py`).
+The transaction runs in a separate, fully privileged session. The caller needs no privilege on the table, and gains
+none. The restore is atomic, even across a crash, and is replicated and archived like any other write. Errors never
+reveal row values.
+
+`plan.py` generates the DDL, `fate.py` determines the privileges, and `rows.py` copies the rows.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ log = logging.getLogger("duckraft.backup")
 
 
 class OwnSession(Protocol):
-    """What is needed of a session."""
+    """This is the part of a session that a table restore uses."""
 
     context: Context
 
@@ -67,11 +68,11 @@ class OwnSession(Protocol):
         ...
 
     def cancel(self) -> None:
-        """Stop the statement that runs. Any thread may call it."""
+        """Cancel the running statement. This is thread-safe."""
         ...
 
     def close(self) -> None:
-        """End it, and undo its transaction."""
+        """Close the session, and roll back its transaction."""
         ...
 
 
@@ -83,7 +84,7 @@ def restore_table(
     table: Name,
     name: Name | None,
 ) -> RestoredTable:
-    """As `Backups.restore_table`. own: the timelines of the database. Raises errors.Error."""
+    """Implement `Backups.restore_table`. `own` lists the database's timelines. Raises errors.Error."""
     _check_is_free(gateway, name or table, is_own=folded(name or table) == folded(table))
     timeline, base = base_for(own, target)
     with scratch_place(gateway) as place:
@@ -98,7 +99,7 @@ def restore_table(
         fate.follow([gateway.catalog])
         _check_is_free(gateway, name, is_own=folded(name) == folded(table) and not fate.has_successor)
         plan = Plan(gateway, former, fate, name)
-        # As one that another node has sent, it fails here if this node ceases to be the primary.
+        # Acting as a forwarded session makes the restore fail if this node stops being the primary.
         client = Client(application="restore", node="" if gateway.cluster is None else gateway.cluster.node)
         rows = None
         while rows is None:
@@ -113,7 +114,7 @@ def restore_table(
 def _restore_groups(
     gateway: Gateway, place: ScratchPlace, timeline: Timeline, target: Target
 ) -> dict[GroupOutline, Restored]:
-    """All of them: any may have decided a commit that the table's groups have only prepared."""
+    """Restore all groups, since any may have decided a commit that the table's groups have only prepared."""
     time_us = target.time_us or just_before(timeline, (target.position or 0) + 1).time_us or 0
     for one in gateway.shared(Companions):
         if one.reached_us() < time_us:
@@ -126,7 +127,7 @@ def _restore_groups(
 def _former(
     place: ScratchPlace, groups: Iterable[GroupOutline], name: Name
 ) -> tuple[FormerTable, list[Path]]:
-    """The table, and the restored databases that together have each of its rows once."""
+    """Return the past table, and the restored databases that together hold each of its rows once."""
     with place.opened() as past:
         table = _find(past, name)
         one = past.catalog.grouped.get(table.key)
@@ -145,14 +146,17 @@ def _former(
 
 
 def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
-    """is_own: whether no other table has had the name since."""
+    """Raise ProgrammingError (42P07) if the name is in use.
+
+    `is_own` means that it is the table's original name, and no other table has had it since.
+    """
     if (RELATION, *folded(name)) in gateway.catalog.objects():
         raise ProgrammingError(
             f'cannot restore "{shown(name)}": it already exists',
             sqlstate="42P07",
             hint=f"Use another name: RESTORE TABLE … AS {quote_identifier(f'{name[1]}_before')}",
         )
-    # A view whose table is gone would read this one with its owner's rights, for whoever may read the view.
+    # A view whose table was dropped would expose the restored table, with the privileges of the view's owner.
     for one in () if is_own else gateway.catalog.definitions:
         named = {(lexeme.string or lexeme.identifier).lower() for lexeme in significant(one.sql)}
         if one.kind not in ("SCHEMA", "TYPE") and name[1].lower() in named:
@@ -177,7 +181,10 @@ def _find(past: Gateway, table: Name) -> Table:
 def _attempt(
     session: OwnSession, former: FormerTable, plan: Plan, name: Name, load: Callable[[], int]
 ) -> int | None:
-    """One transaction: the number of rows; None if it has failed for an addition, which the plan has no more."""
+    """Restore the table in one transaction, and return its row count.
+
+    If an optional statement fails, remove it from the plan and return None, so that the caller retries.
+    """
     with interruption.woken_by_stop(session.cancel):
         session.execute("BEGIN")
         if session.context.gateway.groups is not None:
@@ -216,7 +223,7 @@ def _define(session: OwnSession, sql: str) -> None:
 
 
 def _shape_in_groups(session: OwnSession, former: FormerTable, plan: Plan, name: Name) -> None:
-    """Give an empty distributed table what its groups keep for it, and its former assignment of keys to groups."""
+    """Restore the constraint names of an empty distributed table, and its former assignment of keys to groups."""
     gateway, alter = session.context.gateway, f"ALTER TABLE {written(name)}"
     with gateway.asking(about_rows=False) as connection:
         made = constraints_of(connection, gateway.catalog.table_of(folded(name)))
@@ -252,7 +259,7 @@ def _load(
 
 
 def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> None:
-    """Give the catalog what no statement says, as a part of the transaction."""
+    """Restore the catalog properties that the DDL does not set, within the same transaction."""
     gateway = context.gateway
     with changing_definitions(context, Statement("GRANT")), gateway.asking(about_rows=False) as connection:
         catalog = gateway.catalog

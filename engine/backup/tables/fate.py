@@ -1,7 +1,7 @@
-"""What became of a table behind the moment to which it is restored: who lost rights on it, which numbers it drew.
+"""This module traces a table's privileges and sequences after the point in time to which it is restored.
 
-Promises: a right comes back only if its role had it at that moment, and still when the table went or now. So nobody
-gets by a restore what was taken from him. Roles are known by their identities, whatever they are called since.
+A privilege is restored only if the role had it then, and still has it or had it when the table was dropped. A restore
+therefore never undoes a REVOKE. Roles are tracked by identity, so renames do not matter.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ from .former import FormerSequence, FormerTable, Name
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Those on an object, by the identities of roles. owner: empty for the superusers."""
+    """These are the privileges on an object, by role identity. An empty `owner` stands for the superusers."""
 
     owner: str = ""
     grants: Mapping[str, frozenset[TableRight]] = field(default_factory=dict)
     has_row_security: bool = False
-    """A restored table keeps it without the policies, which may name what is gone. So it hides all rows."""
+    """Row security is restored without its policies, which may name dropped objects, and so hides all rows."""
 
     @classmethod
     def on(cls, target: Object, access: Access) -> Rights:
-        """As some roles have them."""
+        """Read the privileges on an object from `access`."""
 
         def identity(name: str) -> str:
             return name if name in ("", PUBLIC) else access.role(name).identity
@@ -57,7 +57,7 @@ class Rights:
         )
 
     def given(self, target: Object, access: Access) -> Access:
-        """With just these on an object, as far as their roles are there."""
+        """Return `access` with exactly these privileges on an object, for the roles that still exist."""
         names = {role.identity: role.name for role in access.roles.values()} | {PUBLIC: PUBLIC}
         changed = access.without_objects([target]).with_owner(target, names.get(self.owner, ""))
         for identity, rights in self.grants.items():
@@ -66,22 +66,22 @@ class Rights:
 
 
 class Fate:
-    """Follows a table and its sequences through the catalogs that came later."""
+    """This tracks a table and its sequences through later catalogs."""
 
     def __init__(self, former: FormerTable) -> None:
         self.has_successor = False
-        """Whether something else has had the table's name since."""
+        """This is true if another object has had the table's name since."""
         self._key = former.table.key
         self._then = self._before = former.catalog
         self._sequences = {one.kept.key: one for one in former.sequences}
         self._last = {key: one.kept.reserved for key, one in self._sequences.items()}
         self._set_back: set[Name] = set()
         self._names = {key: key for key in (former.table.key, *self._sequences)}
-        """What those that are still there are called now, by what they were called."""
+        """This maps the original name of each surviving object to its current name."""
         self._rights = {key: Rights.on((RELATION, *key), former.catalog.access) for key in self._names}
 
     def follow(self, catalogs: Iterable[Catalog]) -> None:
-        """Hear of later catalogs, in their order."""
+        """Process later catalogs, in order."""
         for catalog in catalogs:
             self._note_numbers(catalog)
             if catalog.uncommitted is None:
@@ -90,15 +90,15 @@ class Fate:
                 self.has_successor = self.has_successor or catalog.uncommitted is None
 
     def rights(self, key: Name) -> Rights:
-        """Those that the table, or one of its sequences, gets back."""
+        """Return the privileges to restore on the table or one of its sequences."""
         return Rights.on((RELATION, *key), self._then.access) & self._rights[key]
 
     def last_drawn(self, sequence: FormerSequence) -> int | None:
-        """The furthest value that a sequence may have handed out, then or since."""
+        """Return the furthest value that a sequence may have issued, then or since."""
         return self._last[sequence.kept.key]
 
     def goes_on(self, sequence: FormerSequence) -> bool:
-        """Whether a sequence is still there under its name, and has never been set back."""
+        """Return whether a sequence still exists under its name and has never been set back."""
         key = sequence.kept.key
         return self._names.get(key) == key and key not in self._set_back
 
@@ -111,7 +111,7 @@ class Fate:
             if last is None or former.cycles:
                 self._last[key] = now.reserved
             elif now.reserved is None or (last - now.reserved) // former.step > BLOCK:
-                self._set_back.add(key)  # Less is what closing the database gives back.
+                self._set_back.add(key)  # A smaller step back is just the unused block returned at shutdown.
             elif (now.reserved - last) * former.step > 0:
                 self._last[key] = now.reserved
 
@@ -120,7 +120,7 @@ class Fate:
         gone, come = old - new, new - old
         for key, name in list(self._names.items()):
             target: Object = (RELATION, *name)
-            if gone == {target} and len(come) == 1:  # Renamed, as `Catalog.following` has it.
+            if gone == {target} and len(come) == 1:  # This is a rename, as in `with_dependents`.
                 (target,) = come
             if target in new and target[0] == RELATION:
                 self._names[key], self._rights[key] = target[1:], Rights.on(target, catalog.access)
@@ -130,7 +130,7 @@ class Fate:
 
 
 def catalogs_behind(restored: Restored, timelines: Sequence[Timeline], scratch: Path) -> Iterator[Catalog]:
-    """Those behind what was restored from the first of some timelines. Raises errors.Error."""
+    """Yield the catalogs after a state that was restored from the first timeline. Raises errors.Error."""
     first, *later = timelines
     yield from _catalogs(first, restored.position, scratch)
     for timeline in later:

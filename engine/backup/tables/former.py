@@ -1,6 +1,6 @@
-"""A table as a restored database has it: the statements that make it once more, under any name, and its rows.
+"""This module describes a table in a restored database, and generates the SQL to recreate it under any name.
 
-Leaves to others: which names are free, and running the statements (`bringing_back.py`).
+`bringing_back.py` checks that the name is free and runs the statements.
 """
 
 from __future__ import annotations
@@ -26,27 +26,27 @@ from ...storage import duck
 from ...types import Column, quote_identifier, quote_string
 
 Name = tuple[str, str]
-"""(schema, name)"""
+"""A name is a (schema, name) pair."""
 
 
 def written(name: Name) -> str:
-    """As SQL has it, whatever is attached."""
+    """Return a fully qualified SQL name, which is unambiguous whatever is attached."""
     return ".".join(map(quote_identifier, (HOME, *name)))
 
 
 def folded(name: Name) -> Name:
-    """As the catalog keeps things."""
+    """Return a name in lowercase, as the catalog keys it."""
     return name[0].lower(), name[1].lower()
 
 
 def shown(name: Name) -> str:
-    """For people."""
+    """Format a name for display."""
     return name[1] if name[0].lower() == "main" else ".".join(name)
 
 
 @dataclass(frozen=True, slots=True)
 class FormerSequence:
-    """options: what stands behind its name in a CREATE SEQUENCE. step: by which it counts."""
+    """This is a past sequence. `options` follows the name in CREATE SEQUENCE, and `step` is the increment."""
 
     kept: Sequence
     options: str
@@ -56,10 +56,12 @@ class FormerSequence:
 
 @dataclass(frozen=True, slots=True)
 class FormerTable:
-    """catalog: of its database. constraints: as `declared_constraints`. sequences: that it draws from, or owns.
+    """This describes a table as of the restore target.
 
-    foreign_keys: its own, each as what stands behind ADD. referring: the statements that make those of other tables.
-    stored: the table as a database with its rows has it, which for a distributed one is a group.
+    - `catalog` is its database's catalog, and `constraints` the result of `declared_constraints`.
+    - `sequences` are those that it uses or owns.
+    - `foreign_keys` are its own, each as the clause after ADD. `referring` has the DDL of those that reference it.
+    - `stored` is the table in a database that holds its rows, which for a distributed table is a group.
     """
 
     catalog: Catalog
@@ -73,7 +75,7 @@ class FormerTable:
 
     @classmethod
     def of(cls, past: Gateway, table: Table, source: Gateway) -> FormerTable:
-        """A table of a restored database. source: that database, or a group with the table. Raises errors.Error."""
+        """Describe a table of `past`. `source` is that database, or a group that stores it. Raises errors.Error."""
         catalog, stored = past.catalog, source.catalog.tables[table.key]
         drawn = drawn_by(past, [table])
         owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
@@ -107,16 +109,16 @@ class FormerTable:
 
     @property
     def table(self) -> Table:
-        """As its catalog has it."""
+        """Return the table's catalog entry."""
         return self.blueprint.table
 
     @property
     def columns(self) -> list[Column]:
-        """Those with values of their own."""
+        """Return the columns that are not generated."""
         return [column for column in self.table.columns if column.name not in self.blueprint.generated]
 
     def rows_sql(self, source: Gateway) -> str:
-        """A query for these columns of all rows that a restored database or group has."""
+        """Return a query for the non-generated columns of all rows in a restored database or group."""
         table = source.catalog.tables[self.table.key]
         listed = ", ".join(quote_identifier(column.name) for column in self.columns)
         return " UNION ALL ".join(
@@ -126,16 +128,16 @@ class FormerTable:
     def statements(
         self, name: Name, sequences: Mapping[Name, Name], placed: str, index_name: Callable[[str], str]
     ) -> list[str]:
-        """What makes it, empty, without foreign keys and triggers.
+        """Return the DDL that creates the empty table, without foreign keys and triggers.
 
-        sequences: by the key of each of its own, the one to draw from instead. placed: its sharding clauses.
-        index_name: gives the name that one of its indexes is to have.
+        `sequences` maps the keys of its sequences to their replacements. `placed` holds the sharding clauses, and
+        `index_name` returns the new name of an index.
         """
         table = self.table
         kept = {key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX}
         indexes = []
         for index, is_unique, keys, comment in self.blueprint.indexes:
-            key = kept.get(index.lower())  # Its condition is kept in parentheses.
+            key = kept.get(index.lower())  # The key's condition is stored in parentheses.
             condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
             indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
         columns_sql = f"{self._columns_sql(sequences)} {placed}"
@@ -162,14 +164,14 @@ class FormerTable:
         return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
 
     def constraint_names(self, made: list[Constraint]) -> list[str]:
-        """The names that users gave, for the same constraints in the order that a new table has them in."""
+        """Return the user-given constraint names, in the order of a new table's constraints `made`."""
         given: dict[str, list[str]] = {}
         for one, name in self.constraints:
             given.setdefault(one.text, []).append(name)
         return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
 
     def sequence_statements(self, former: FormerSequence, name: Name, last: int | None) -> list[str]:
-        """What makes one of its sequences anew. last: the value that may have been handed out last."""
+        """Return the SQL that recreates a sequence. `last` is the last value that it may have issued."""
         text, first = written(name), former.kept.first
         made = [f"CREATE SEQUENCE {text} {former.options}"]
         if last is not None:

@@ -1,8 +1,8 @@
-"""What it takes to have a former table in the database as that is now, and what cannot come back.
+"""This module plans how to recreate a past table in the current database, and reports what cannot be restored.
 
-Promises: nothing that is there is changed. A sequence is shared only with those it was shared with, and only if it has
-not begun anew; else the table gets one that is as far as that ever was. Under another name a table gets no foreign keys
-and no triggers: a copy to look at must not stand in the way of changes to other tables, nor make any.
+Existing objects are never changed. A sequence is shared only with the tables that shared it before, and only if it has
+not been restarted; otherwise the table gets a new one at the furthest value ever reached. Under another name, the table
+gets no foreign keys or triggers, since a copy for inspection must neither block nor cause writes to other tables.
 """
 
 from __future__ import annotations
@@ -27,20 +27,21 @@ from .former import FormerSequence, FormerTable, Name, folded, shown, written
 
 @dataclass(frozen=True, slots=True)
 class Addition:
-    """A statement behind the rows, without which the table is still worth having. what: it makes, for people."""
+    """An addition is an optional statement that runs after the load. `what` describes the object that it creates."""
 
     what: str
     sql: str
 
     def left_out(self, why: str) -> Notice:
-        """That it was not run."""
+        """Return the warning that this statement was skipped."""
         return _warning(f"{self.what} was not restored: {why}", self.sql)
 
 
 class Plan:
-    """For the catalog in force; a name that is taken meanwhile fails its statement. Raises errors.Error.
+    """A plan is built for the current catalog, so a name taken later fails its statement. Raises errors.Error.
 
-    statements: make the table, empty. additions: come behind its rows. rights: of all that these make.
+    `statements` create the empty table, and `additions` run after the load. `rights` holds the privileges on all
+    created objects.
     """
 
     def __init__(self, gateway: Gateway, former: FormerTable, fate: Fate, name: Name) -> None:
@@ -53,7 +54,7 @@ class Plan:
         self.rights: dict[Object, Rights] = {}
         self.notices: list[Notice] = []
         self.layout: GroupedTable | None = None
-        """Which group had which keys, if all of them still exist. No clause can say that."""
+        """This is the former assignment of keys to groups, if all groups still exist. No clause can express it."""
 
         self._need_schema(name[0])
         own = [(one, self._make_sequence(one)) for one in former.sequences if not self._is_shared(one)]
@@ -69,7 +70,7 @@ class Plan:
         self._add_triggers()
 
     def _sharding(self) -> str:
-        """The clauses that shard and place the table."""
+        """Return the clauses that shard and place the table."""
         former, known = self._former, self._gateway.groups
         one = former.catalog.grouped.get(former.table.key)
         if one is None:
@@ -135,7 +136,7 @@ class Plan:
         return name
 
     def _free(self, former: str, is_used: Callable[[str], bool]) -> str:
-        """A name for what was called so: `t_id_seq` of `t` is `t_before_id_seq` of `t_before`."""
+        """Derive an unused name for a dependent object: `t_id_seq` becomes `t_before_id_seq` for `t_before`."""
         schema, table = self._name
         wanted = f"{table}_{former.removeprefix(f'{self._former.table.name}_')}"
         names = chain([wanted], (f"{wanted}{number}" for number in count(1)))
@@ -174,7 +175,8 @@ class Plan:
             addition = Addition(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
             target: Object = (TRIGGER, *trigger.definition.key[1:])
             rights = Rights.on(target, self._former.catalog.access)
-            if rights.owner and rights.owner not in there:  # Without one it would run as a superuser.
+            # A trigger without an owner would run as a superuser.
+            if rights.owner and rights.owner not in there:
                 self.notices.append(addition.left_out("its owner no longer exists"))
             elif self._add(addition):
                 self.rights[target] = rights

@@ -1,7 +1,7 @@
-"""The rows of a former table on their way into the running database.
+"""This module copies a restored table's rows into the running database.
 
-Promises: every value stays what it was, and memory is bounded. They come as Arrow where that is sure to keep them,
-else by way of a DuckDB file.
+All values are preserved exactly, and memory use is bounded. The rows travel as Arrow if that is lossless for their
+types, and otherwise through a DuckDB file.
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
 def load_rows(
     running: Gateway, past: Gateway, former: FormerTable, folder: Path, execute: Execute, table: Name
 ) -> int:
-    """Insert the rows that a restored database or group has; how many. folder: for a file. Raises errors.Error."""
+    """Insert the rows of a restored database or group, and return their count. Raises errors.Error.
+
+    `folder` holds the temporary file, if one is needed.
+    """
     name = f"restored_{uuid.uuid4().hex}"
     file, query = quote_string(str(folder / f"{name}.duckdb")), former.rows_sql(past)
     with past.asking() as source:

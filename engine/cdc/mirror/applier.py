@@ -1,7 +1,7 @@
-"""Writes copied rows and net changes to a mirrored table, with few statements, in the session's open transaction.
+"""This module writes copied rows and net changes to a mirrored table, in the session's open transaction.
 
-An upsert, and a DELETE by a list of keys, run on the shards. An UPDATE or DELETE with a join is computed at the
-gateway, which has to copy the table once the transaction has changed it; that is left for what nothing else can do.
+It uses few statements, and prefers upserts and DELETE by a key list, which run on the shards. An UPDATE or DELETE with
+a join is a last resort: it is computed at the gateway, which has to copy the table once the transaction has written it.
 """
 
 from __future__ import annotations
@@ -30,13 +30,14 @@ _TARGET = "mirrored_row"
 """An upsert needs an alias if its table is named `excluded`."""
 _Texts = Sequence[pa.Array | pa.ChunkedArray]
 _EQUAL_BUT_DISTINCT = ("INTERVAL", "FLOAT", "DOUBLE")
-"""Types that compare 1 day as equal to 24 hours, or 0 to -0."""
+"""These types treat distinct values as equal, such as 1 day and 24 hours, or 0 and -0."""
 
 
 class Applier:
-    """All its methods raise errors.Error.
+    """An applier writes to one mirrored table. All its methods raise errors.Error.
 
-    names: the columns of the rows that it gets, by default all. overwrites: a new row replaces one with its key.
+    `names` lists the columns of the incoming rows, by default all. With `overwrites`, a new row replaces any row with
+    the same key.
     """
 
     def __init__(
@@ -64,11 +65,11 @@ class Applier:
         known = {column.name: column for column in mirrored.source.columns}
         self._columns = [(known[name], types[folded(name)]) for name in names]
         self.key = [names.index(name) for name in mirrored.source.key]
-        """The positions of the key's columns."""
+        """These are the positions of the key's columns."""
         key = set(map(folded, mirrored.source.key))
         is_primary = bool(key) and key == set(map(folded, table.primary_key))
         self._is_complete = mirrored.generation > 0 and not overwrites
-        """Whether it was copied, so that a missing row means that it has diverged."""
+        """If the table was copied in full, a missing row means that it has diverged."""
         self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
 
     def truncate(self) -> None:
@@ -101,7 +102,7 @@ class Applier:
         return self._on_conflict(range(len(self._columns))) if self.overwrites else ""
 
     def apply(self, net: NetChanges) -> None:
-        """Make these changes."""
+        """Apply net changes to the table."""
         deleted, everything = net.deleted_keys, range(len(self._columns))
         if not self._can_upsert:
             moved = {key for rows in net.patched.values() for key, _ in rows}
@@ -139,7 +140,7 @@ class Applier:
         return f" ON CONFLICT ({', '.join(map(self._name, self.key))}) DO {action}"
 
     def _patch(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
-        """Set some columns of rows that keep their keys; how many were there."""
+        """Update some columns of rows whose keys are unchanged, and return how many of the rows existed."""
         if set(known) == set(self.key):
             return len(rows)
         # An unchanged value is never NULL, unless the row has only just been inserted.
@@ -149,7 +150,7 @@ class Applier:
         return sum(was_there for (was_there,) in result.fetchall())
 
     def _update(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
-        """Set some columns of rows, their keys among them; how many were there."""
+        """Update some columns of rows, including their keys, and return how many of the rows existed."""
         texts = [
             *_texts([key for key, _ in rows], range(len(self.key))),
             *_texts([row for _, row in rows], known),
@@ -161,7 +162,7 @@ class Applier:
         return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
 
     def _delete(self, keys: Sequence[Values]) -> int:
-        # One text for each column, which binds much faster than a list. PostgreSQL's text cannot contain NUL.
+        # One string per column binds much faster than a list. PostgreSQL's text cannot contain NUL.
         lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
         values = ", ".join(
             self._value(f"unnest(string_split(${number}, chr(0)))", at)

@@ -1,6 +1,6 @@
-"""A `Batch` turns the stream's messages into few statements, in a transaction that its user begins and commits.
+"""A `Batch` turns the stream's messages into few statements, in a transaction that its caller begins and commits.
 
-Its memory is bounded: changes that do not fit are written into the open transaction, where nobody sees them.
+Its memory is bounded: changes that do not fit are written into the open transaction, invisible to other sessions.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from .failures import about, unfollowable
 from .sessions import LocalSession
 
 BUFFER_BYTES = 16 << 20
-"""Of messages. Their Python objects take several times as much."""
+"""This limits the raw size of buffered messages. Their Python objects take several times as much."""
 
 _ROW_BYTES = 64
-"""Added for each, so that tiny rows count too."""
+"""This overhead is added per row, so that tiny rows count too."""
 
 
 class _Table:
-    """It holds the changes of one table that are not written yet."""
+    """This holds the unwritten changes of one table."""
 
     def __init__(self, mirrored: MirroredTable, applier: Applier) -> None:
         self.mirrored, self.applier = mirrored, applier
@@ -36,10 +36,10 @@ class _Table:
 
 
 class Batch:
-    """It serves one stream. Its methods raise errors.Error, after which neither it nor its session can be used.
+    """A batch serves one stream. After a method raises errors.Error, neither it nor its session can be used.
 
-    tables: each with the LSN before which it has all commits. begin: is called before each write.
-    resumed: the OIDs of the tables that also have some later changes already.
+    `tables` pairs each table with the LSN before which it has all commits. `begin` is called before each write.
+    `resumed` has the OIDs of the tables that already have some later changes too.
     """
 
     def __init__(
@@ -59,18 +59,18 @@ class Batch:
         self._changed: dict[int, _Table] = {}
         self._bytes = 0
         self.lsn = lsn
-        """All transactions that committed before it were added."""
+        """All transactions that committed before this LSN have been added."""
         self.last_commit: pgoutput.Begin | None = None
         self.is_whole = True
-        """Whether no transaction was added in part."""
+        """This is false while a transaction is only partly added."""
 
     @property
     def has_changes(self) -> bool:
-        """Whether a flush would change rows."""
+        """Return whether a flush would write rows."""
         return bool(self._changed)
 
     def add(self, message: pgoutput.Message | None, size: int, end_lsn: int | None = None) -> bool:
-        """Take the next message, of so many bytes. Return False once all commits before `end_lsn` are added."""
+        """Add the next message, of `size` bytes. Return False once all commits before `end_lsn` are added."""
         match message:
             case pgoutput.Change():
                 if table := self._tables.get(message.oid) or self._open(message.oid):
@@ -117,7 +117,7 @@ class Batch:
             if not table.changes.add(change):
                 self.flush()
                 table.changes.add(change)
-        except Error:  # Around the `try`, `about` would take longer than the change.
+        except Error:  # Entering `about` for every change would cost more than the change itself.
             with about(self._name, table.mirrored):
                 raise
         self._changed[change.oid] = table
@@ -126,7 +126,7 @@ class Batch:
             self.flush()
 
     def _open(self, oid: int) -> _Table | None:
-        """Prepare for the changes of a table with the columns that the stream has now, if it needs them."""
+        """Prepare a table for the stream's current columns, or return None if its changes are not needed."""
         if (mirrored := self._mirrored.get(oid)) is None:
             return None
         known, columns = mirrored.source.columns, self._columns[oid]

@@ -1,6 +1,6 @@
-"""The net effect of many row changes on one table, so that a row which changes often is written once.
+"""This module reduces a table's row changes to their net effect, so that a frequently changed row is written once.
 
-Promises: applying a `NetChanges` in the order of its fields leaves the table as the single changes would.
+Applying a `NetChanges` in the order of its fields has the same result as applying the individual changes.
 """
 
 from __future__ import annotations
@@ -17,10 +17,12 @@ from .pgoutput import UNCHANGED, Change, Values
 
 @dataclass(slots=True)
 class NetChanges:
-    """deleted_keys: rows to delete by key. deleted_rows: in a table without a key, how many copies of each row.
+    """These are the net changes to one table.
 
-    patched: rows with UNCHANGED values, behind their stored keys, by the positions of their other values and by whether
-    their keys change. updated: whole rows that keep their keys.
+    - `deleted_keys` lists the keys to delete. Without a key, `deleted_rows` counts the copies of each row to delete.
+    - `patched` has (stored key, row) pairs for rows with UNCHANGED values, grouped by the positions of their known
+      values and by whether the key changes.
+    - `updated` has complete rows whose keys are unchanged.
     """
 
     deleted_keys: list[Values] = field(default_factory=list)
@@ -33,19 +35,19 @@ class NetChanges:
 
 
 class KeyedChanges:
-    """Of a table with a key. key: the positions of its columns."""
+    """This accumulates the changes of a table with a key. `key` has the positions of the key columns."""
 
     def __init__(self, key: Sequence[int]) -> None:
         first = key[0]
         self._key_of = itemgetter(*key) if key[1:] else itemgetter(slice(first, first + 1))
         self._rows: dict[Values, tuple[Values | None, Values]] = {}
-        """By current key: the key of the stored row that it descends from, if any, and its values."""
+        """This maps each current key to the key of the stored row that it descends from, if any, and to its values."""
         self._deleted: list[Values] = []
         self._vacated: set[Values] = set()
-        """Stored keys that patched rows have left. DuckDB cannot give them to other rows in the same UPDATE."""
+        """Patched rows have left these stored keys. DuckDB cannot give them to other rows in the same UPDATE."""
 
     def add(self, change: Change) -> bool:
-        """False, with no effect, if the changes before it must be applied first. Raises DataError."""
+        """Add a change, or return False if the earlier changes must be applied first. Raises DataError."""
         old, new = change.old, change.new
         if new is not None and old is not None and UNCHANGED in new:
             new = _completed(new, old)
@@ -74,7 +76,7 @@ class KeyedChanges:
         return True
 
     def net(self) -> NetChanges:
-        """Of all that was added."""
+        """Return the net effect of all added changes."""
         net = NetChanges(list(self._deleted))
         for key, (stored_key, row) in self._rows.items():
             if stored_key is None:
@@ -91,20 +93,20 @@ class KeyedChanges:
 
 
 class OverwritingChanges(KeyedChanges):
-    """These are for a table that may already have the keys that are inserted."""
+    """This variant is for a table that may already have the inserted keys."""
 
     def __init__(self, key: Sequence[int]) -> None:
         super().__init__(key)
         self._written: set[Values] = set()
 
     def add(self, change: Change) -> bool:
-        """As `KeyedChanges.add`."""
+        """Add a change like `KeyedChanges.add`, and record the key that it writes."""
         if (is_added := super().add(change)) and change.new is not None:
             self._written.add(self._key_of(_completed(change.new, change.old) if change.old else change.new))
         return is_added
 
     def net(self) -> NetChanges:
-        """Every row that was written replaces the stored one, even if it was deleted afterwards."""
+        """Return net changes in which every written row replaces the stored one, even if it was deleted afterwards."""
         net = super().net()
         sources = {key for rows in net.patched.values() for key, _ in rows}
         replaced = self._written - sources - set(map(self._key_of, net.updated + net.inserted))
@@ -112,13 +114,13 @@ class OverwritingChanges(KeyedChanges):
 
 
 class KeylessChanges:
-    """Of a table without a key, which may have equal rows."""
+    """This accumulates the changes of a table without a key, which may have duplicate rows."""
 
     def __init__(self) -> None:
         self._counts: Counter[Values] = Counter()
 
     def add(self, change: Change) -> bool:
-        """As `KeyedChanges.add`."""
+        """Add a change and return True. Raises DataError."""
         old, new = change.old, change.new
         if not change.is_insert:
             if old is None or not change.is_full or UNCHANGED in old:
@@ -130,13 +132,13 @@ class KeylessChanges:
         return True
 
     def net(self) -> NetChanges:
-        """Of all that was added."""
+        """Return the net effect of all added changes."""
         deleted = {row: -count for row, count in self._counts.items() if count < 0}
         return NetChanges(deleted_rows=deleted, inserted=list(self._counts.elements()))
 
 
 def _completed(new: Values, old: Values) -> Values:
-    """A row with those of its unchanged values that an older version has. Such a value is never NULL."""
+    """Fill a row's UNCHANGED values from an older version, where it has them. Such a value is never NULL."""
     return tuple(
         before if value is UNCHANGED and before is not None else value
         for value, before in zip(new, old, strict=True)

@@ -1,7 +1,7 @@
-"""A connection to PostgreSQL, through psycopg's binding of libpq. Its DB-API cannot stream a replication slot.
+"""This module connects to PostgreSQL through psycopg's libpq binding, since its DB-API cannot stream a slot.
 
-Promises: once connected, it never waits longer than a moment without calling `check`. Values arrive as text in fixed
-formats, whatever the source's defaults are. No error contains the password.
+Once connected, it calls `check` frequently during every wait. Values arrive as text in fixed formats, whatever the
+source's defaults are. No error contains the password.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class SourceError(OperationalError):
 
 
 def address_of(conninfo: str) -> str:
-    """What may be shown of a connection string. Raises errors.Error for an invalid one."""
+    """Return the part of a connection string that is safe to show. Raises errors.Error if the string is invalid."""
     options = _parse(conninfo)
     port = f":{options['port']}" if "port" in options else ""
     return (
@@ -49,7 +49,7 @@ def address_of(conninfo: str) -> str:
 
 
 class Connection:
-    """For one thread. check: raises when the caller has to stop. All methods raise SourceError."""
+    """A connection is for one thread. `check` raises when the caller must stop. All methods raise SourceError."""
 
     def __init__(self, conninfo: str, check: Callable[[], None], *, is_replication: bool = False) -> None:
         self._psycopg, self._check = _driver(), check
@@ -66,11 +66,11 @@ class Connection:
 
     @property
     def server_version(self) -> int:
-        """Such as 150004."""
+        """Return the server's version number, such as 150004."""
         return int(self._pq.server_version)
 
     def query(self, sql: str) -> list[list[Any]]:
-        """The rows of the last statement of a text, as strings and None."""
+        """Run SQL, and return the rows of its last statement as strings and None."""
         with self._translated():
             self._send(sql)
             try:
@@ -84,7 +84,7 @@ class Connection:
         return [[_text(last.get_value(row, at)) for at in range(last.nfields)] for row in rows if last]
 
     def copy_out(self, sql: str) -> Iterator[list[bytes]]:
-        """The messages of a COPY TO or START_REPLICATION, as they arrive; an empty list before each wait."""
+        """Yield the messages of COPY TO or START_REPLICATION as they arrive, and an empty list before each wait."""
         with self._translated():
             self._send(sql)
             _raise_if_failed(self._result())
@@ -108,7 +108,7 @@ class Connection:
             self._flush()
 
     def close(self) -> None:
-        """Also ends a COPY, and drops temporary slots."""
+        """Close the connection, which also ends a COPY and drops temporary slots."""
         self._owner.close()
 
     def _send(self, sql: str) -> None:
@@ -125,7 +125,8 @@ class Connection:
             poll = select.poll()
             poll.register(self._pq.socket, select.POLLIN)
             poll.poll(timeout_ms)
-        self._pq.consume_input()  # Also after a timeout: TLS may hold bytes that the socket no longer shows.
+        # Read even after a timeout: TLS may hold bytes that the socket no longer shows.
+        self._pq.consume_input()
 
     def _result(self) -> PGresult | None:
         while self._pq.is_busy():
@@ -134,7 +135,7 @@ class Connection:
         return result
 
     def _finish(self) -> PGresult | None:
-        """Wait for the end of a text; its last result."""
+        """Wait for all sent statements to finish, and return the last result."""
         last = None
         try:
             while (result := self._result()) is not None:
@@ -142,7 +143,8 @@ class Connection:
                 if result.status == self._psycopg.pq.ExecStatus.COPY_IN:
                     raise SourceError("the publisher has ended the replication stream", sqlstate="08006")
         finally:
-            _raise_if_failed(last)  # It says more than the loss of the connection that may follow it.
+            # This error is more informative than a connection loss that may follow it.
+            _raise_if_failed(last)
         return last
 
     @contextmanager
@@ -174,7 +176,7 @@ def _parse(conninfo: str) -> dict[str, str]:
         options: dict[str, str] = psycopg.conninfo.conninfo_to_dict(conninfo)
     except psycopg.Error:
         options = {"port": "?"}
-    # An unescaped @ or / makes the rest of a URL's password one of these, which errors would show.
+    # An unescaped @ or / turns the rest of a URL's password into a host, port or database, which errors would show.
     is_misread = "@" in options.get("host", "")[1:] or (
         "://" in conninfo and "@" in options.get("dbname", "")
     )

@@ -39,7 +39,7 @@ _CHUNK_BYTES = 32 << 20
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """It is one table of a copy. now: its definition in the snapshot. blocks: the size of each of its partitions."""
+    """This is one table of a copy. `now` is its definition in the snapshot, and `blocks` each partition's size."""
 
     table: MirroredTable
     now: SourceTable
@@ -47,7 +47,7 @@ class _Part:
 
 
 def drop_staging_tables(session: LocalSession, name: str, kept: Collection[MirroredTable] = ()) -> None:
-    """Drop those of a subscription, except the ones that these tables can resume with."""
+    """Drop a subscription's staging tables, except those from which the `kept` tables can resume."""
     needed = {_staging(name, one.stale.staged.source).name for one in kept if one.stale and one.stale.staged}
     for table in session.context.gateway.catalog.listed_tables():
         if table.key[0] == ORIGINS[0] and table.name.startswith(_prefix(name)) and table.name not in needed:
@@ -63,7 +63,7 @@ def _staging(name: str, published: SourceTable) -> MirroredTable:
 
 
 class Copier:
-    """It makes one attempt, and raises errors.Error. check: raises when it has to stop."""
+    """A copier makes one attempt, and raises errors.Error. `check` raises when it must stop."""
 
     def __init__(
         self, session: LocalSession, subscription: Subscription, progress: Progress, check: Callable[[], None]
@@ -220,7 +220,7 @@ class Copier:
             self._session.execute("BEGIN").close()
 
     def _commit(self) -> int:
-        """Return the origin's generation. Reading it tells a deposed primary so, before it overwrites a newer copy."""
+        """Commit, and return the origin's generation. Reading it stops a deposed primary overwriting a newer copy."""
         generation = origins.generation(self._session, self._name)
         self._check()
         origins.commit(self._session)
@@ -233,7 +233,7 @@ class Copier:
 
     @contextmanager
     def _about(self, table: MirroredTable) -> Iterator[None]:
-        """A table that is locked, on either side, must not hold up the copies of the others."""
+        """Attribute errors and lock timeouts on either side to one table, so that it cannot block the other copies."""
         try:
             with about(self._name, table):
                 yield

@@ -1,4 +1,4 @@
-"""The text format of PostgreSQL's COPY, as Arrow columns of strings."""
+"""This module parses the text format of PostgreSQL's COPY into Arrow string columns."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _ESCAPES = (
 
 
 def chunks(lines: Iterable[list[bytes]], chunk_bytes: int) -> Iterator[bytearray]:
-    """Whole lines, about so many bytes at a time, for `columns`."""
+    """Group whole lines into chunks of about `chunk_bytes`, as input for `columns`."""
     chunk = bytearray(b"\n")  # Arrow would drop a byte order mark at the start of the first value.
     for some in lines:
         chunk += b"".join(some)
@@ -30,7 +30,7 @@ def chunks(lines: Iterable[list[bytes]], chunk_bytes: int) -> Iterator[bytearray
 
 
 def columns(chunk: bytearray, count: int) -> list[pa.ChunkedArray]:
-    """The values of a chunk, by column."""
+    """Parse a chunk into `count` columns."""
     names = list(map(str, range(count)))
     reading = csv.ReadOptions(column_names=names, skip_rows=1, block_size=len(chunk), use_threads=False)
     converting = csv.ConvertOptions(

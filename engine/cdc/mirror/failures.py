@@ -1,5 +1,4 @@
-"""This module says which errors stop a table or a subscription, and what a user can do about them. All others are
-retried for ever."""
+"""This module identifies the errors that stop a table or subscription. All other errors are retried forever."""
 
 from __future__ import annotations
 
@@ -11,11 +10,11 @@ from ...errors import Error, OperationalError, ProgrammingError
 from .connection import SourceError
 
 _LASTING = ("0A", "22", "23", "2B", "42", "XX")
-"""Classes of SQLSTATEs that come of data, definitions or a bug, so that a retry would only repeat them."""
+"""These SQLSTATE classes stem from data, schemas or bugs, so a retry would only repeat them."""
 
 
 class TableError(ProgrammingError):
-    """It is about one table, which then needs a copy. oid: of its source."""
+    """This error concerns one table, which then needs a new copy. `oid` identifies its source."""
 
     def __init__(self, table: MirroredTable, message: str, sqlstate: str, hint: str) -> None:
         super().__init__(f'table "{table.name}": {message}', sqlstate=sqlstate, hint=hint)
@@ -27,7 +26,7 @@ class RestartError(OperationalError):
 
 
 def is_lasting(error: Error) -> bool:
-    """Return whether a retry would only repeat it."""
+    """Return whether an error is permanent, so that a retry would only repeat it."""
     # The publisher reports a relation that concurrent DDL has removed as an internal error.
     return error.sqlstate.startswith(_LASTING) and not (
         isinstance(error, SourceError) and error.sqlstate == "XX000"
@@ -36,7 +35,7 @@ def is_lasting(error: Error) -> bool:
 
 @contextmanager
 def about(subscription: str, table: MirroredTable) -> Iterator[None]:
-    """Make the block's lasting errors a TableError."""
+    """Convert the block's permanent errors to a TableError."""
     try:
         yield
     except Error as error:
@@ -53,6 +52,6 @@ def about(subscription: str, table: MirroredTable) -> Iterator[None]:
 
 
 def unfollowable(subscription: str, table: MirroredTable, reason: str) -> TableError:
-    """The error for a change of a published table that needs a user's consent."""
+    """Return the error for a change of a published table that needs a user's consent."""
     hint = f"Run ALTER SUBSCRIPTION {subscription} REFRESH PUBLICATION to adopt the change and copy the table again."
     return TableError(table, f"cannot follow a change on the publisher: {reason}", "0A000", hint)

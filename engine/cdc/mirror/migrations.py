@@ -30,8 +30,7 @@ _FORMER_NAME = "the former name of a mirrored table"
 def matched(
     subscription: Subscription, published: dict[int, SourceTable]
 ) -> dict[tuple[str, str], SourceTable]:
-    """Return the source of each local table: the one of its name, which may have been swapped in, or else of its
-    OID."""
+    """Match each local table to its source by name, since a table may have been swapped in, or else by OID."""
     oids = {one.key: one.source.oid for one in subscription.tables}
     # Several published names may fold to one here. The table's own source then comes last, and stays.
     ordered = sorted(published.values(), key=lambda one: oids.get(schema.local_key(one)) == one.oid)
@@ -62,9 +61,9 @@ def new_table(session: LocalSession, published: SourceTable) -> MirroredTable:
 
 
 class Migrations:
-    """It serves one attempt of a worker. Its methods raise errors.Error.
+    """This follows schema changes during one attempt of a worker. Its methods raise errors.Error.
 
-    copying: returns the keys of the tables that the copier has, whose records only that may change.
+    `copying` returns the keys of the tables being copied, whose records only the copier may change.
     """
 
     def __init__(
@@ -167,7 +166,7 @@ class Migrations:
         self._mark(table.made_stale("", self._progress.as_of_us).with_former(now), "its columns have changed")
 
     def _add(self, table: MirroredTable) -> None:
-        """The copier creates the table. Should a user take the name before that, no row is erased."""
+        """Register a new table for the copier to create. If a user takes the name first, no row is erased."""
         self._free(table.key)
         records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 

@@ -1,4 +1,4 @@
-"""`pg_replication.origins`: how far each subscription has come. It is a table so that it commits with the rows.
+"""`pg_replication.origins` stores each subscription's position. It is a table so that it commits with the rows.
 
 All functions raise errors.Error.
 """
@@ -17,10 +17,10 @@ _TABLE = ".".join(ORIGINS)
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """lsn: all transactions that committed before it are applied.
+    """An origin is a subscription's position: all transactions that committed before `lsn` are applied.
 
-    generation: tables of this one and earlier ones are copied. as_of_us: a time, by the source's clock, up to which
-    all its commits are applied.
+    Tables of `generation` or earlier are copied. All source commits up to `as_of_us`, by the source's clock, are
+    applied.
     """
 
     lsn: int
@@ -31,7 +31,7 @@ class Origin:
 
 
 def create(session: LocalSession, name: str, lsn: int) -> None:
-    """Begin one at its slot's LSN, in the place of any that a crash has left behind."""
+    """Create a subscription's origin at its slot's LSN, replacing any left by a crash."""
     if session.context.gateway.catalog.table(*ORIGINS) is None:
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {ORIGINS[0]}").close()
         session.execute(
@@ -45,7 +45,7 @@ def create(session: LocalSession, name: str, lsn: int) -> None:
 
 
 def drop(session: LocalSession, name: str) -> None:
-    """Remove that of a subscription that is gone, and the table with the last one."""
+    """Remove a dropped subscription's origin, and the whole schema if no subscription remains."""
     if session.context.gateway.catalog.subscriptions:
         session.execute(f"DELETE FROM {_TABLE} WHERE subscription = ?", [name]).close()
     else:
@@ -53,7 +53,7 @@ def drop(session: LocalSession, name: str) -> None:
 
 
 def read(session: LocalSession, name: str) -> Origin:
-    """It locks the row, and so waits for a batch whose outcome a failover has left open."""
+    """Read an origin under a row lock, which waits for any batch that a failover has left in doubt."""
     table = session.context.gateway.catalog.table(*ORIGINS)
     if table is not None and table.columns[-1].name != "last_commit":
         session.execute(f"ALTER TABLE {_TABLE} ADD COLUMN IF NOT EXISTS last_commit VARCHAR").close()
@@ -70,14 +70,14 @@ def read(session: LocalSession, name: str) -> Origin:
 
 
 def generation(session: LocalSession, name: str) -> int:
-    """Return that of an origin, without a lock."""
+    """Return an origin's generation, without locking it."""
     return int(
         session.execute(f"SELECT generation FROM {_TABLE} WHERE subscription = ?", [name]).fetchall()[0][0]
     )
 
 
 def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
-    """Change the origin, unless another worker has."""
+    """Update the origin. Raises SerializationError if another worker has advanced it."""
     commit = " ".join(map(str, (new.lsn, *(new.last_commit or ()))))
     result = session.execute(
         f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?, last_commit = ?"

@@ -1,4 +1,4 @@
-"""The messages of PostgreSQL's `pgoutput` plugin, protocol version 1, and of the stream that carries them.
+"""This module decodes PostgreSQL's replication stream with the `pgoutput` plugin, protocol version 1.
 
 That version sends a transaction only after its commit, in one piece; the source spills large ones to its own disk.
 """
@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeAlias
 
 
 class Unchanged(Enum):
-    """An out-of-line (TOAST) value that an UPDATE has left alone, and that is not sent."""
+    """This stands for an out-of-line (TOAST) value that an UPDATE did not change, and that is not sent."""
 
     VALUE = "u"
 
@@ -19,33 +19,33 @@ class Unchanged(Enum):
 UNCHANGED = Unchanged.VALUE
 
 Values: TypeAlias = tuple[bytes | Unchanged | None, ...]
-"""A row, as UTF-8 text."""
+"""A row's values arrive as UTF-8 text."""
 
 
 class Begin(NamedTuple):
-    """commit_lsn: where the transaction's commit record starts. time_us: since 1970, by the source's clock."""
+    """A transaction begins. Its commit record starts at `commit_lsn`, and `time_us` is the source's Unix time."""
 
     commit_lsn: int
     time_us: int
 
 
 class Commit(NamedTuple):
-    """end_lsn: where that record ends."""
+    """A transaction ends. Its commit record ends at `end_lsn`."""
 
     end_lsn: int
 
 
 class Relation(NamedTuple):
-    """The columns of the rows of a table from here on."""
+    """This message announces the columns of a table's subsequent rows."""
 
     oid: int
     columns: tuple[str, ...]
 
 
 class Change(NamedTuple):
-    """An INSERT has no old row, a DELETE no new one. An UPDATE has an old one if its replica identity has changed.
+    """An INSERT has no old row, and a DELETE no new one. An UPDATE has an old row if its replica identity changed.
 
-    is_full: whether the old row has all its values, rather than only its key.
+    `is_full` means that the old row has all its values, rather than only its key.
     """
 
     oid: int
@@ -60,7 +60,7 @@ class Truncate(NamedTuple):
 
 
 class Keepalive(NamedTuple):
-    """lsn: all transactions that committed before it have been sent."""
+    """All transactions that committed before `lsn` have been sent."""
 
     lsn: int
     wants_reply: bool
@@ -69,16 +69,16 @@ class Keepalive(NamedTuple):
 Message: TypeAlias = Begin | Commit | Relation | Change | Truncate | Keepalive
 
 _EPOCH_US = 946_684_800_000_000
-"""2000-01-01, from which PostgreSQL counts."""
+"""PostgreSQL's epoch is 2000-01-01."""
 _BODY = 26
-"""Behind the header of XLogData, and the kind of the message in it."""
+"""A message's body starts at this offset, after the XLogData header and the message type."""
 _uint16, _uint32 = struct.Struct("!H").unpack_from, struct.Struct("!I").unpack_from
 _INSERT, _UPDATE, _DELETE, _BEGIN, _COMMIT, _RELATION, _TRUNCATE = b"IUDBCRT"
 _KEEPALIVE, _NEW, _FULL, _TEXT, _NULL = b"kNOtn"
 
 
 def decode(data: bytes) -> Message | None:
-    """One message of the stream; None for those about types and origins, which change nothing."""
+    """Decode one message of the stream. Return None for type and origin messages, which change nothing."""
     if data[0] == _KEEPALIVE:
         lsn, _, wants_reply = struct.unpack_from("!Qq?", data, 1)
         return Keepalive(lsn, wants_reply)
@@ -104,17 +104,17 @@ def decode(data: bytes) -> Message | None:
 
 
 def status_update(received_lsn: int, durable_lsn: int, now_us: int) -> bytes:
-    """Tells the source which WAL it may remove, and asks for a keepalive."""
+    """Build the message that reports which WAL the source may remove, and requests a keepalive."""
     return struct.pack("!cQQQq?", b"r", received_lsn, durable_lsn, durable_lsn, now_us - _EPOCH_US, True)
 
 
 def lsn_text(lsn: int) -> str:
-    """As PostgreSQL writes it."""
+    """Format an LSN as PostgreSQL does."""
     return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
 
 
 def parse_lsn(text: str) -> int:
-    """The inverse of `lsn_text`."""
+    """Parse an LSN in PostgreSQL's text format."""
     high, _, low = text.partition("/")
     return int(high, 16) << 32 | int(low, 16)
 
@@ -136,12 +136,12 @@ def _values(data: bytes, at: int) -> tuple[Values, int]:
 
 
 def _relation(data: bytes) -> Relation:
-    at = data.index(0, data.index(0, _BODY + 4) + 1) + 2  # Behind its schema, name and replica identity.
+    at = data.index(0, data.index(0, _BODY + 4) + 1) + 2  # Skip the schema, name and replica identity.
     (count,) = _uint16(data, at)
     at += 2
     names = []
     for _ in range(count):
         end = data.index(0, at + 1)
         names.append(data[at + 1 : end].decode())
-        at = end + 9  # Behind its type and modifier.
+        at = end + 9  # Skip the type and modifier.
     return Relation(_uint32(data, _BODY)[0], tuple(names))

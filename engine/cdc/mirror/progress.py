@@ -1,7 +1,7 @@
-"""How far a subscription is behind its source. One thread writes it, and any may read it.
+"""This module tracks how far a subscription lags its source. One thread updates the lag, and any may read it.
 
-The lag is the age, by the source's own clock, of the last moment up to which everything is applied. That is the time
-of the last applied commit, or of the last look at the source's WAL whose end has been reached, whichever is later.
+The lag is the age, by the source's clock, of the latest time up to which everything is applied. That is the time of the
+last applied commit, or of the last sampled WAL position that has been reached, whichever is later.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ _SAMPLES = 600
 
 
 class Progress:
-    """lsn: the last committed one. error: what has ended the last attempt, until one gets further."""
+    """This is a worker's progress. `lsn` is committed, and `error` remains until an attempt gets further."""
 
     def __init__(self) -> None:
         self.unmirrored: list[str] = []
-        """It says why published tables have no mirror."""
+        """These messages say why published tables have no mirror."""
         self.copy_error: Error | None = None
         self.copied_rows: int | None = None
         self.estimated_rows: int | None = None
@@ -34,25 +34,25 @@ class Progress:
         self.error: Error | None = None
         self._unreached: deque[SlotState] = deque(maxlen=_SAMPLES)
         self._clock_s = time.time() - time.monotonic()
-        """What the source's clock is ahead of the monotonic one."""
+        """This is the offset from the local monotonic clock to the source's clock."""
 
     @property
     def lag_s(self) -> float | None:
-        """None before the first copy."""
+        """Return the replication lag, or None before the first copy."""
         return max(0.0, time.monotonic() + self._clock_s - self.as_of_us / 1e6) if self.as_of_us else None
 
     def observe(self, state: SlotState, asked_at_s: float) -> None:
-        """Note a look at the source. asked_at_s: monotonic."""
+        """Record a sample of the source's state that was requested at the monotonic time `asked_at_s`."""
         self._clock_s = state.time_us / 1e6 - asked_at_s
         self.retained_bytes = state.retained_bytes
         self._unreached.append(state)
 
     def time_at(self, lsn: int) -> int:
-        """The `as_of_us` of a database that has everything before an LSN."""
+        """Return the `as_of_us` of a database that has everything before an LSN."""
         return max([self.as_of_us, *(one.time_us for one in self._unreached if one.wal_lsn <= lsn)])
 
     def reach(self, lsn: int, time_us: int = 0) -> None:
-        """Readers see everything before an LSN, and everything up to a time."""
+        """Record that readers see everything before an LSN, and everything up to a time."""
         while self._unreached and self._unreached[0].wal_lsn <= lsn:
             time_us = max(time_us, self._unreached.popleft().time_us)
         self.as_of_us = max(self.as_of_us, time_us)
@@ -61,7 +61,7 @@ class Progress:
 def status_of(
     subscription: Subscription, progress: Progress | None, lag_s: float | None
 ) -> SubscriptionStatus:
-    """Return the row of `duckraft.subscriptions`. Only the primary has a progress."""
+    """Return the row of `duckraft.subscriptions`. `progress` is None except on the primary."""
     known, tables = progress or Progress(), subscription.tables
     error, hint = next(((one.error, one.stale.hint) for one in tables if one.stale and one.error), ("", ""))
     state: str | None = None

@@ -20,7 +20,7 @@ from .connection import Connection, SourceError
 
 _WITH_SCHEMAS = 150000
 _UNKNOWN_FILTER = "?"
-"""No copy can succeed with it."""
+"""This placeholder is invalid SQL, so no copy can succeed with it."""
 
 # Rows go through JSON, since earlier versions lack some of their columns.
 _TABLES = """
@@ -81,7 +81,7 @@ _COLUMNS = """
 
 @contextmanager
 def catalog_snapshot(connection: Connection) -> Iterator[None]:
-    """The block sees the catalog of one moment. After an error, the connection is of no more use."""
+    """Run the block on one snapshot of the publisher's catalog. After an error, the connection is unusable."""
     connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '10s'")
     yield
     connection.query("COMMIT")
@@ -117,7 +117,7 @@ def published_tables(
 
 
 _Attribute = tuple[SourceColumn, bool, str]
-"""It is a column, whether that is generated, and the transaction that has last changed it."""
+"""This holds a column, whether it is generated, and the transaction that last changed it."""
 
 
 def _columns(connection: Connection, oids: Collection[int]) -> dict[int, list[_Attribute]]:
@@ -174,7 +174,7 @@ def _with_row_filter(
     *,
     is_for_copy: bool,
 ) -> SourceTable:
-    """Printing a filter locks its table, so the known text is used if it cannot have changed or the table is busy."""
+    """Add the row filter. Deparsing locks the table, so the known text is reused if unchanged or the table is busy."""
     if not all((one["entry"] or {}).get("prqual") for one in entries):
         return table
     text = known.row_filter if known is not None and known.membership == table.membership else _UNKNOWN_FILTER

@@ -1,4 +1,4 @@
-"""Subscriptions in the catalog in force. All functions raise errors.Error."""
+"""This module reads and updates the subscriptions in the current catalog. All functions raise errors.Error."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ...gateway.table_format import check_upgraded
 
 
 def find(gateway: Gateway, name: str) -> Subscription:
-    """The one of this name."""
+    """Return the subscription of this name."""
     for subscription in gateway.catalog.subscriptions:
         if subscription.name == name:
             return subscription
@@ -22,13 +22,13 @@ def find(gateway: Gateway, name: str) -> Subscription:
 
 
 def update(gateway: Gateway, name: str, changed: Callable[[Subscription], Subscription]) -> None:
-    """Change one."""
+    """Apply `changed` to a subscription, and publish the result."""
     with gateway.write_lock:
         _publish(gateway, name, changed(find(gateway, name)))
 
 
 def put_table(gateway: Gateway, name: str, table: MirroredTable) -> None:
-    """Add or replace the record of a table. It keeps the notices that it has got meanwhile."""
+    """Add or replace the record of a table, preserving any notices added meanwhile."""
 
     def changed(subscription: Subscription) -> Subscription:
         known = subscription.table(table.key) if table.key in subscription.keys else table
@@ -55,7 +55,7 @@ def add_notice(gateway: Gateway, name: str, source: SourceTable, text: str) -> N
 
 
 def put(gateway: Gateway, name: str, subscription: Subscription | None) -> None:
-    """Add one, or with None remove it."""
+    """Add or replace a subscription, or remove it if `subscription` is None."""
     with gateway.write_lock:
         _publish(gateway, name, subscription)
 

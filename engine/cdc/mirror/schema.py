@@ -29,12 +29,12 @@ _DATABASES = ("temp", "system", HOME)
 
 
 def local_name(published: SourceTable) -> tuple[str, str]:
-    """PostgreSQL's default schema is DuckDB's."""
+    """Return a published table's local schema and name. The schema `public` becomes `main`."""
     return ("main" if published.schema == "public" else published.schema), published.name
 
 
 def local_key(published: SourceTable) -> tuple[str, str]:
-    """Return the key of its `local_name` in the catalog."""
+    """Return the catalog key of a published table's mirror."""
     schema, name = local_name(published)
     return schema.lower(), name.lower()
 
@@ -67,7 +67,7 @@ def _check_distinct(what: str, names: Sequence[str]) -> None:
 
 
 def target_of(catalog: Catalog, mirrored: MirroredTable) -> Table:
-    """The table to write. Changes are merged and reordered, so it must have no rule that depends on their order."""
+    """Return the local table to write. It must have no order-dependent rules, as changes are merged and reordered."""
     table = catalog.listed_table(*mirrored.key)
     if table is None:
         raise ProgrammingError(f'table "{mirrored.name}" does not exist', sqlstate="42P01")
@@ -92,7 +92,7 @@ def create_table(
     *,
     replaces: bool = False,
 ) -> None:
-    """Create it, sharded by its key. Other constraints are the source's to enforce."""
+    """Create a mirror table, sharded by its key. The source enforces all other constraints."""
     published = mirrored.source
     types = types or {column.name: local_type(column) for column in published.columns}
     parts = [f"{quote_identifier(name)} {kind}" for name, kind in types.items()]
@@ -107,7 +107,7 @@ def create_table(
 
 
 def conflict(before: SourceTable, now: SourceTable) -> str:
-    """Return why a table cannot be followed without losing something here, or nothing if it can."""
+    """Return why following a change would lose something locally, or an empty string if it would not."""
     if now.oid != before.oid:
         return "it was dropped or renamed, and another table has its name"
     columns = {column.number: column for column in now.columns}
@@ -125,7 +125,7 @@ def conflict(before: SourceTable, now: SourceTable) -> str:
 def add_columns(
     session: LocalSession, connection: Connection, mirrored: MirroredTable, now: SourceTable
 ) -> bool:
-    """Follow a change without a `conflict` in place. False if only a new copy can tell the values of existing rows."""
+    """Apply a change without a `conflict` in place. Return False if the values of existing rows need a new copy."""
     before = mirrored.source
     if now.storage != before.storage:
         return False
@@ -164,7 +164,7 @@ def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTabl
 
 
 def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, keeps_rows: bool) -> None:
-    """Alter a table for a copy, in its transaction. keeps_rows: its rows stay, so their values must survive."""
+    """Alter a table for a copy, in the copy's transaction. With `keeps_rows`, existing values must survive."""
     table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
     renames, wanted = _renames(mirrored, now, present), wanted_types(session, mirrored, now)
     key = {folded(renames.get(folded(name), name)): present[folded(name)] for name in table.primary_key}
@@ -228,14 +228,14 @@ def _is_widened(old: str, new: str) -> bool:
 
 
 def sql_name(mirrored: MirroredTable) -> str:
-    """Its name in statements."""
+    """Return a mirrored table's quoted SQL name."""
     return f"{quote_identifier(mirrored.schema)}.{quote_identifier(mirrored.name)}"
 
 
 def _add_column(
     session: LocalSession, mirrored: MirroredTable, column: SourceColumn, text: str | None
 ) -> None:
-    """text: the value of existing rows. It stays the default, for rows of the stream that are older than the column."""
+    """Add a column whose value in existing rows is `text`. It stays the default, for older rows in the stream."""
     kind, default = local_type(column), ""
     if text is not None:
         if loss := next(losses(pa.array([text]), column, kind), None):

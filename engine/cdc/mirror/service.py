@@ -1,7 +1,7 @@
-"""The subscriptions of one database: their statements, and a worker for each on the primary.
+"""This module implements the subscription statements, and runs a worker for each subscription on the primary.
 
-Promises: the catalog has a subscription before the source has its slot and until that is dropped, so no crash leaves a
-slot that nobody watches. A worker never runs while its subscription is being changed.
+The catalog has a subscription from before its slot is created until after it is dropped, so no crash leaves an orphaned
+slot. A worker never runs while its subscription is being changed.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ _SLOT_NAME = re.compile(r"[a-z0-9_]{1,63}")
 
 
 class SubscriptionService:
-    """Implements `SubscriptionControl`. Safe for threads."""
+    """This is the thread-safe implementation of `SubscriptionControl`."""
 
     def __init__(self, gateway: Gateway, open_session: OpenSession) -> None:
         close_at_exit(self)
         self._gateway, self._open_session = gateway, open_session
         self._statement = interruption.CancellableLock()
-        """Held for a whole statement, which may wait for the source."""
+        """This lock is held for a whole statement, which may wait for the source."""
         self._guard = threading.Lock()
         self._workers: dict[str, Worker] = {}
         self._paused = ""
@@ -76,7 +76,8 @@ class SubscriptionService:
                     notices = self._refresh(session, connection, subscription, copy_data=new.copy_data)
             except BaseException:
                 connection.close()
-                with interruption.undisturbed(), suppress(Error):  # Else it stays, for DROP SUBSCRIPTION.
+                # If this fails, the subscription remains for DROP SUBSCRIPTION.
+                with interruption.undisturbed(), suppress(Error):
                     self._drop(subscription if new.create_slot else replace(subscription, slot=""))
                 raise
         created = (
@@ -300,7 +301,7 @@ def _without_errors(subscription: Subscription) -> Subscription:
 
 
 def _slot_name(new: NewSubscription) -> str:
-    """By default one that no other database has, even if its subscription has the same name."""
+    """Return the slot name. The default is unique even if another database has a subscription of the same name."""
     if not new.slot_name and new.create_slot:
         return f"duckraft_{re.sub('[^a-z0-9]', '_', new.name)[:40]}_{uuid.uuid4().hex[:8]}"
     if _SLOT_NAME.fullmatch(slot := new.slot_name or new.name) is None:
@@ -336,7 +337,7 @@ def _with_slot(subscription: Subscription) -> Subscription:
 
 
 def _check_is_empty(session: LocalSession, table: MirroredTable) -> None:
-    """Also keeps it so, until the transaction ends: the copy would delete its rows."""
+    """Check that a table is empty, and lock it until the transaction ends, since the copy would delete its rows."""
     session.execute(f"LOCK TABLE {schema.sql_name(table)}").close()
     if session.execute(f"SELECT 1 FROM {schema.sql_name(table)} LIMIT 1").fetchall():
         raise OperationalError(

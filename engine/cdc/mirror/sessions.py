@@ -1,4 +1,4 @@
-"""The sessions through which subscriptions write, the only ones that may change mirrored tables."""
+"""Subscriptions write through special sessions, which alone may modify mirrored tables."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class LocalSession(Protocol):
-    """A `Session`."""
+    """This is the part of a `Session` that subscriptions use."""
 
     context: Context
     is_counted: bool
@@ -32,7 +32,7 @@ class LocalSession(Protocol):
         """Stop the running statement, from any thread."""
 
     def close(self) -> None:
-        """Also rolls back its transaction."""
+        """Close the session, and roll back its transaction."""
 
 
 OpenSession = Callable[[Client], LocalSession]
@@ -40,7 +40,7 @@ OpenSession = Callable[[Client], LocalSession]
 
 @contextmanager
 def subscriber_session(open_session: OpenSession, name: str, user: str = "") -> Iterator[LocalSession]:
-    """One for a subscription. Canceling the statement that opens it, if any, cancels its own. user: owns new tables."""
+    """Open a session for a subscription. Cancels of the calling statement reach it, and `user` owns new tables."""
     with closing(open_session(Client(user, application=f"subscription {name}"))) as session:
         session.is_counted, session.context.connections.is_subscriber = False, True
         with interruption.woken_by_stop(session.cancel):

@@ -1,6 +1,6 @@
-"""What a subscription asks of its source: replication slots, copies and the stream of changes.
+"""This module accesses a subscription's source: its replication slots, table copies and change stream.
 
-Promises: it changes nothing there but slots. All functions raise errors.Error.
+It modifies nothing on the source except slots. All functions raise errors.Error.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _OLDEST_VERSION, _WITH_BLOCK_RANGES, _WITH_FAILOVER = 130000, 140000, 170000
 _COALESCE_S = 0.01
 """Waking for each transaction of a busy source would cost more than decoding it."""
 _RELEASE_S = 5.0
-"""How long the source may take to notice that the connection which used a slot is closed."""
+"""The source may take this long to notice that the connection which used a slot is closed."""
 
 _SLOT = """
     SELECT (extract(epoch FROM now()) * 1e6)::int8, lsn, confirmed_flush_lsn, (lsn - restart_lsn)::int8,
@@ -34,9 +34,10 @@ _SLOT = """
 
 @dataclass(frozen=True, slots=True)
 class SlotState:
-    """The source's clock and the end of its WAL, and a slot at that moment.
+    """This is a sample of the source's clock, its WAL position and one slot.
 
-    confirmed_lsn: None if there is no such slot for `pgoutput` in this database. is_lost: its WAL has been removed.
+    `confirmed_lsn` is None if this database has no such `pgoutput` slot. `is_lost` means that the slot's WAL was
+    removed.
     """
 
     time_us: int
@@ -69,7 +70,7 @@ def check_can_publish(connection: Connection, *, has_failover: bool) -> None:
 
 
 def slot_state(connection: Connection, slot: str) -> SlotState:
-    """How it is now."""
+    """Query the current state of the source and a slot."""
     (
         (
             time_us,
@@ -119,7 +120,7 @@ def released_state(connection: Connection, slot: str) -> SlotState:
 
 
 def drop_slot(connection: Connection, slot: str) -> bool:
-    """Whether it was there."""
+    """Drop a slot, and return whether it existed."""
     if is_there := released_state(connection, slot).confirmed_lsn is not None:
         connection.query(f"SELECT pg_drop_replication_slot({quote_string(slot)})")
     return is_there
@@ -129,7 +130,7 @@ def drop_slot(connection: Connection, slot: str) -> bool:
 
 
 def begin_snapshot(connection: Connection) -> int:
-    """Begin a transaction that sees exactly the commits before an LSN; that LSN."""
+    """Begin a transaction that sees exactly the commits before an LSN, and return that LSN."""
     slot = f"duckraft_copy_{uuid.uuid4().hex}"
     connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
     ((_, lsn, *_),) = connection.query(
@@ -140,7 +141,7 @@ def begin_snapshot(connection: Connection) -> int:
 
 
 def estimated_rows(connection: Connection, tables: Sequence[SourceTable]) -> int:
-    """Return their rows by the source's statistics, without regard to row filters."""
+    """Estimate the tables' total row count from the source's statistics, ignoring row filters."""
     ((count,),) = connection.query(
         "SELECT coalesce(sum(greatest(reltuples, pg_stat_get_live_tuples(oid))), 0)::int8 FROM pg_class"
         f" WHERE oid = ANY(ARRAY{[oid for table in tables for oid in table.leaves]}::oid[])"
@@ -172,7 +173,7 @@ def block_ranges(
 
 
 def copy_rows(connection: Connection, table: SourceTable, blocks: range | None) -> Iterator[list[bytes]]:
-    """Return its published rows, in some blocks or in all, each as a line of COPY's text format."""
+    """Return a table's published rows, from some blocks or all, as lines of COPY's text format."""
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     condition = f"({table.row_filter or 'true'})"
     if blocks is not None:
@@ -181,7 +182,7 @@ def copy_rows(connection: Connection, table: SourceTable, blocks: range | None) 
 
 
 def stream(connection: Connection, slot: str, publications: Sequence[str], lsn: int) -> Iterator[list[bytes]]:
-    """The messages of the transactions that commit from an LSN on."""
+    """Yield the messages of the transactions that commit at or after an LSN."""
     names = quote_string(",".join(map(quote_identifier, publications)))
     released_state(connection, slot)
     for messages in connection.copy_out(

@@ -29,14 +29,14 @@ _BACKLOG_SHARE, _BACKLOG_MAX_S = 0.25, 10.0
 
 
 def sample(control: Connection, subscription: Subscription, progress: Progress) -> source.SlotState:
-    """Return the state of the slot, and note it in the progress. Raises errors.Error."""
+    """Return the state of the slot, and record it in `progress`. Raises errors.Error."""
     asked_at_s = time.monotonic()
     progress.observe(state := source.slot_state(control, subscription.slot), asked_at_s)
     return state
 
 
 class Stream:
-    """It is valid until its first error. control: for the publisher's catalog and slot."""
+    """A stream is valid until its first error. `control` is the connection for the publisher's catalog and slot."""
 
     def __init__(
         self,
@@ -65,7 +65,10 @@ class Stream:
         self._sampled_at_s = self._compared_at_s = float("-inf")
 
     def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
-        """Apply changes until a copy is ready to join. tend_copies: starts one if due, and says whether one ran."""
+        """Apply changes until a copy is ready to join.
+
+        `tend_copies` starts a copy if one is due, and returns whether an earlier one is running.
+        """
         batch, began_at_s, full_at_s = self._batch, float("-inf"), time.monotonic() + self._backlog_s()
         for is_drained, wants_reply in self._boundaries(connection, tend_copies):
             now_s = time.monotonic()
@@ -108,13 +111,13 @@ class Stream:
     def _boundaries(
         self, connection: Connection, tend_copies: Callable[[], bool], end_lsn: int | None = None
     ) -> Iterator[tuple[bool, bool]]:
-        """Add the stream to the batch, and pause between transactions.
+        """Add the stream's messages to the batch, and yield between transactions.
 
-        Each pause tells whether no more messages have arrived, and whether the source has asked for a reply.
+        Each yield says whether the stream is drained, and whether the source has asked for a reply.
         """
         batch, subscription = self._batch, self._subscription
         for messages in source.stream(connection, subscription.slot, subscription.publications, batch.lsn):
-            # The source skips what is confirmed without a word, so the slot is checked again once it is ours.
+            # The source silently skips what is confirmed, so the slot is checked again once this stream holds it.
             if time.monotonic() - self._sampled_at_s >= SAMPLE_S:
                 self._sampled_at_s = time.monotonic()
                 state = sample(self._control, subscription, self._progress)
@@ -169,7 +172,7 @@ class Stream:
         progress.lsn, progress.error = lsn, None
 
     def _confirm(self, connection: Connection, *, is_copying: bool) -> None:
-        """A copy needs the changes since its snapshot. A position of zero leaves the slot where it is."""
+        """Confirm the slot, unless a copy needs the changes since its snapshot. Sending zero leaves the slot as is."""
         is_held = is_copying or any(
             one.stale and (one.stale.staged or one.is_joining) for one in self._current().tables
         )

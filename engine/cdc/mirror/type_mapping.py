@@ -1,7 +1,7 @@
-"""PostgreSQL's types as DuckDB's, and the conversion of their text. Copies and changes both arrive as text.
+"""This module maps PostgreSQL's types to DuckDB's, and converts the text in which copies and changes arrive.
 
-A type without an exact counterpart is stored as its text. To a type that the user has chosen, values are cast as by an
-INSERT. A value that its column cannot hold arrives as the nearest one, or as NULL, and `losses` tells of it.
+A type without an exact counterpart is stored as text. If the user has chosen a type, values are cast as by an INSERT. A
+value that its column cannot hold becomes the nearest value or NULL, which `losses` reports.
 """
 
 from __future__ import annotations
@@ -52,13 +52,13 @@ _SCALE = re.compile(r"DECIMAL\((\d+),(\d+)\)|U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTE
 
 
 def local_type(column: SourceColumn) -> str:
-    """The type of a column that is created for it, as DESCRIBE spells it."""
+    """Return the local type for a published column, as DESCRIBE spells it."""
     element = _decimal(column.modifier) if column.base == "numeric" else _TYPES.get(column.base, "VARCHAR")
     return f"{element}[]" if column.is_array else element
 
 
 def converted(text: str, column: SourceColumn, target: str) -> str:
-    """SQL for the value of type `target` that an expression has as the source's text."""
+    """Return SQL that converts the expression `text`, in the source's text format, to the type `target`."""
     if not column.is_array:
         return _scalar(text, column.base, target)
     if not target.endswith("[]"):
@@ -98,7 +98,7 @@ def _scalar(text: str, base: str, target: str) -> str:
 
 
 def _fixed(column: SourceColumn) -> str:
-    """The type that holds all values of a numeric column; empty if it has no fixed scale."""
+    """Return the type that holds all values of a numeric column, or an empty string if it has no fixed scale."""
     return local_type(column) if column.modifier >= 0 else ""
 
 

@@ -35,7 +35,7 @@ _RETRY_MIN_S, _RETRY_MAX_S = 0.05, 2.0
 
 
 class Worker:
-    """It starts at once, and ends by itself when this node is no longer the primary."""
+    """A worker starts immediately, and stops by itself when this node is no longer the primary."""
 
     def __init__(self, gateway: Gateway, open_session: OpenSession, name: str) -> None:
         self.progress = Progress()
@@ -43,7 +43,7 @@ class Worker:
         self._stopping = threading.Event()
         self._sessions: set[LocalSession] = set()
         self._checked_start = ""
-        """The publisher's history was checked after this start of it."""
+        """This is the publisher's start time as of the last check of its history."""
         self._copier: threading.Thread | None = None
         self._copying: frozenset[tuple[str, str]] = frozenset()
         self._retry_at_s: dict[tuple[str, str], float] = {}
@@ -51,11 +51,11 @@ class Worker:
 
     @property
     def is_alive(self) -> bool:
-        """Whether it has not ended."""
+        """Return whether the worker's thread is still running."""
         return self._thread.is_alive()
 
     def stop(self) -> None:
-        """Return when it has ended. What it has not committed is rolled back."""
+        """Stop the worker and wait for it. Uncommitted work is rolled back."""
         self._stopping.set()
         join_canceling(self._thread, self._cancel)
 
@@ -159,7 +159,7 @@ class Worker:
     def _tend_copies(self) -> bool:
         """Start a copy if one is due, and return whether an earlier one is running.
 
-        The snapshot of a new one is later than all that is committed, so that can still be confirmed.
+        A new copy's snapshot is later than everything committed so far, which can therefore still be confirmed.
         """
         is_running, subscription, now_s = bool(self._copying), self._subscription, time.monotonic()
         if not subscription.is_active:

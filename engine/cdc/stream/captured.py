@@ -1,8 +1,8 @@
-"""The feed of the rows that commits have logged for subscribers (`catalog/capture.py`).
+"""This feed reads the rows that commits have logged for subscribers (`catalog/capture.py`).
 
-They are all of a table's changes only while it is captured and no DDL rewrites it, which the catalogs in the logs tell.
-Promises: nothing is given for any other time. For local tables `UncapturedError` then asks for a copy. For distributed
-ones the subscription ends, at a position after the DDL.
+They cover all of a table's changes only while it is captured and no DDL rewrites it, which the logged catalogs show.
+Nothing is delivered outside those periods. For local tables, `UncapturedError` then requests a private copy. For
+distributed tables, the subscription ends at a position after the DDL.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ if TYPE_CHECKING:
     from .privileges import Subscriber
 
 _BATCH = 4096
-"""So many transactions are netted by one query."""
+"""One query computes the net changes of up to this many transactions."""
 _STALLED_S = 10.0
-"""After so long without progress, the archive is asked whether a group is gone."""
+"""After this long without progress, the feed checks whether a group is gone."""
 
 
 class UncapturedError(Exception):
@@ -49,7 +49,7 @@ class UncapturedError(Exception):
 
 
 class CapturedFeed:
-    """Implements `Feed`. tables: as an earlier feed has left them, if there was one."""
+    """This `Feed` reads captured rows. `tables` carries over the definitions from an earlier feed, if any."""
 
     def __init__(
         self, subscriber: Subscriber, timeline: Timeline, beginning: Beginning, tables: Sequence[Table] = ()
@@ -69,7 +69,7 @@ class CapturedFeed:
             home, after, gateway.catalog.archive.key_file, gateway.scratch.path, self._wait
         )
         self._owners: dict[Key, set[str]] = {}
-        """By table, the logs that have its changes now."""
+        """This maps each table to the logs that currently have its changes."""
         self._advanced = after, time.monotonic()
         self._follow()
         if self._is_time and (beginning.with_snapshot or not beginning.is_exact):
@@ -124,7 +124,7 @@ class CapturedFeed:
     # Rows
 
     def _commits(self, limit: int | None) -> Decoded | None:
-        """The next ones, up to a catalog."""
+        """Decode the next commits, up to a catalog change. Return None if there are none."""
         changes: list[Change] = []
         values: dict[Key, list[Row]] = {key: [] for key in self._caught}
         wanted, size_bytes = set[str]().union(*self._owners.values()), 0
@@ -144,7 +144,7 @@ class CapturedFeed:
         return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._caught.values()])
 
     def _catch(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
-        """Note the rows of a commit, under its number in the batch; the bytes of those that are not `values`."""
+        """Buffer a commit's rows under its number in the batch. Return the bytes of those not added to `values`."""
         size_bytes = 0
         for operation in entry.captured():
             if entry.log in self._owners.get(key := table_of(operation), ()):
@@ -180,7 +180,7 @@ class CapturedFeed:
             )
 
     def _check(self, key: int) -> Decoded | None:
-        """What ends the subscription, if the logs do not have all changes after the entry with this key."""
+        """Return the final batch if the logs lack changes after the entry with this key, or else None."""
         self._is_checked = True
         if self._is_whole():
             return None
@@ -196,7 +196,7 @@ class CapturedFeed:
         return self._redefined() is None and not self._uncaptured()
 
     def _redefined(self) -> Table | None:
-        """A table that is no longer defined as it was, or that DDL may be changing."""
+        """Return a table whose definition has changed or may be changing, or None."""
         for table in self._defined:
             now = self.catalog.listed_table(*table.key)
             if now is None or definition_of(now) != definition_of(table) or self._is_changing(table.key):
@@ -218,7 +218,7 @@ class CapturedFeed:
         ]
 
     def _skip(self, *, is_starting: bool) -> None:
-        """Pass over all changes until DDL on the tables has ended. is_starting: and until they are captured."""
+        """Skip changes until DDL on the tables has ended and, if `is_starting`, until they are captured."""
 
         def is_unsettled(key: Key) -> bool:
             one = self.catalog.grouped.get(key)
@@ -250,7 +250,7 @@ class CapturedFeed:
         raise missing(key, self._text(self.position))
 
     def _stored(self, table: Table) -> Table:
-        """Only the live database tells which columns are generated."""
+        """Return a table without its generated columns, which only the live database can identify."""
         gateway = self._subscriber.gateway
         live = gateway.placed.table(*table.key)
         if not self._is_time and (live is None or live.columns != table.columns):

@@ -1,4 +1,4 @@
-"""The temporary table in which the old and new rows of one table wait for `net_changes.py`."""
+"""This module buffers one table's old and new rows in a temporary table, as input for `net_changes.py`."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from .net_changes import values_of
 
 
 class Caught:
-    """Each row has the number of its change in a batch, and a weight. All methods raise errors.Error.
+    """Each buffered row has the number of its change in the batch, and a weight. All methods raise errors.Error.
 
-    table: as it is `stored` now. like: a query with its columns, where their types cannot be written.
+    `table` has the currently stored columns. `like` is a query with those columns, for types that SQL cannot spell.
     """
 
     def __init__(self, connection: duck.Connection, number: int, table: Table, like: str = "") -> None:
@@ -38,7 +38,7 @@ class Caught:
         self.is_empty = False
 
     def add_values(self, rows: Sequence[Row]) -> None:
-        """As `add`, for rows in memory."""
+        """Add in-memory rows, which begin with their change and their weight."""
         if rows:
             duck.execute(self._connection, *batch_insert(self.name, self._fields, rows))
             self.is_empty = False
@@ -49,7 +49,7 @@ class Caught:
             self.add(f"SELECT {change}, * FROM {ROWS_NAME}")
 
     def clear(self) -> None:
-        """Forget the rows. DELETE would not give the space back."""
+        """Discard the rows by recreating the table, since DELETE would not free the space."""
         if not self.is_empty:
             duck.execute(
                 self._connection, f"CREATE OR REPLACE TEMP TABLE {self.name} AS FROM {self.name} LIMIT 0"

@@ -1,7 +1,7 @@
-"""The private copy of a subscription: a base backup, brought to the position behind which changes are told.
+"""A subscription's private copy is a base backup, replayed to the position after which changes are delivered.
 
-Promises: it lies among the database's temporary files, and is taken away when it is closed or cannot be made.
-Leaves to others: what the log means (`decoder.py`).
+It is stored among the database's temporary files, and deleted when it is closed or fails to open. `decoder.py`
+interprets the log.
 """
 
 from __future__ import annotations
@@ -31,18 +31,18 @@ from .privileges import Subscriber
 from .replayed_rows import rows_of
 
 MOST = 8
-"""How many copies a database has at a time, on each node."""
+"""A database may have this many copies at a time on each node."""
 
 
 class _Places:
-    """Those that a database has for copies."""
+    """This limits the number of a database's concurrent copies."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self._free = threading.BoundedSemaphore(MOST)
 
     @contextmanager
     def taken(self) -> Iterator[None]:
-        """While one is. Raises OperationalError."""
+        """Hold a slot for a copy. Raises OperationalError if none is free."""
         if not self._free.acquire(blocking=False):
             raise OperationalError(
                 f"too many subscriptions need a copy of the database: the limit is {MOST}",
@@ -57,7 +57,7 @@ class _Places:
 
 
 class Copy:
-    """Implements `Feed`. memory_bytes: what the copy may use."""
+    """This `Feed` replays the log on a private copy, which may use up to `memory_bytes`."""
 
     def __init__(
         self, subscriber: Subscriber, timeline: Timeline, beginning: Beginning, memory_bytes: int
@@ -114,16 +114,16 @@ class Copy:
                         raise positions.ahead(text)
                     while not is_strict and not decoder.settle():
                         wait(self._subscriber.gateway, self._timeline)
-                if decoder.knows_rows:  # Else the backup was taken in the middle of a change of definitions.
+                if decoder.knows_rows:  # Otherwise the backup was taken in the middle of DDL.
                     stack.enter_context(attempt.pop_all())
                     return decoder
         raise positions.expired(text)
 
     def _bases(self) -> Iterator[BaseBackup]:
-        """Those from which it may begin, the best first."""
+        """Return the base backups that the copy can start from, newest first."""
         timeline, beginning = self._timeline, self._beginning
         while not (ids := timeline.base_ids()) and not beginning.is_exact:
-            wait(self._subscriber.gateway, timeline)  # The first one is being taken.
+            wait(self._subscriber.gateway, timeline)  # The first base backup is being taken.
         bases = map(timeline.base, reversed(ids))
         return (base for base in bases if base.end <= beginning.after or not beginning.is_exact)
 
@@ -131,7 +131,7 @@ class Copy:
         scratch = self._subscriber.gateway.scratch.path
         path = scratch / f"subscription-{uuid.uuid4().hex}"
         stack.callback(shutil.rmtree, path, ignore_errors=True)
-        # With one thread DuckDB picks the same of several rows that are alike each time, also for an older WAL.
+        # With one thread, DuckDB picks the same of several duplicate rows each time, even for an older WAL.
         replayed = stack.enter_context(Replayed.open(self._timeline, base, path, 1, f"{self._memory_bytes}B"))
         changes = stack.enter_context(Changes(self._timeline, base.start, scratch))
         return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
@@ -148,14 +148,14 @@ class Copy:
 
 
 def wait(gateway: Gateway, timeline: Timeline) -> None:
-    """Return when it is worth asking the archive again. Raises errors.Error."""
+    """Sleep until the next poll of the archive. Raises errors.Error."""
     time.sleep(LOOK_S)
     interruption.check()
     check_timeline(gateway, timeline)
 
 
 def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
-    """Raise OperationalError if nothing more will come into a timeline."""
+    """Raise OperationalError if the database no longer writes to a timeline."""
     if gateway.catalog.archive.timeline != timeline.name:
         raise OperationalError(
             "the archive was disabled or has started a new timeline",
@@ -165,7 +165,7 @@ def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
 
 
 def missing(key: Key, position: str) -> ProgrammingError:
-    """That a table is not there where a subscription begins."""
+    """Return the error for a table that does not exist at a subscription's start position."""
     return ProgrammingError(
         f"table {shown_name(*key)} does not exist at position '{position}'",
         sqlstate="42P01",
@@ -174,7 +174,7 @@ def missing(key: Key, position: str) -> ProgrammingError:
 
 
 def over_groups(key: Key) -> OperationalError:
-    """That a position in one log does not fit a table whose rows are in groups."""
+    """Return the error for using a single log's position with a table that has become distributed."""
     return OperationalError(
         f"table {shown_name(*key)} has become distributed, so its earlier positions no longer apply",
         sqlstate="55000",
@@ -183,5 +183,5 @@ def over_groups(key: Key) -> OperationalError:
 
 
 def shown_name(schema: str, name: str) -> str:
-    """That of a table, in rows and messages."""
+    """Format a table's name for result rows and messages."""
     return written([name] if schema.lower() == "main" else [schema, name])

@@ -1,11 +1,12 @@
-"""A private copy follows the archive's log, and tells which rows of some tables each commit changes.
+"""The decoder replays the archived log on a private copy, and reports the rows that each commit changes.
 
-The log is of files, and for a while these may not say what a table is: a transaction's definitions take effect before
-it commits, an ALTER or CREATE OR REPLACE builds the table anew, a switch of its layout leaves rows behind. For so long
-the table is *held*: nothing of it is caught. Its rows are copied before, and what differs in the end is the change. A
-switch changes no row, so it needs no copy.
-Promises: what is told depends on the log alone, not on where reading began.
-Leaves to others: where to begin, waiting for more (`subscription.py`).
+The log describes shard files, which at times do not reflect a table's logical state: a transaction's DDL takes effect
+before it commits, ALTER or CREATE OR REPLACE rebuilds the table, and a layout switch leaves old rows. Meanwhile the
+table is *held*, meaning that its capture is suspended. Its rows are copied beforehand, and the difference at the end is
+the change. A switch changes no row, so it needs no copy.
+
+The output depends only on the log, not on where reading began. `subscription.py` chooses the start and waits for more
+log.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ from .replayed_rows import Replay, rows_of
 
 _CHECKPOINT_S = 60.0
 _CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
-"""Until a checkpoint DuckDB keeps in memory what has changed."""
+"""This bounds the changes that DuckDB holds in memory until a checkpoint."""
 
 
 class _Hold(Enum):
-    """COPIED: the rows from before are kept. PLAIN: none have to be. UNKNOWN: nobody knows what they were."""
+    """While capture is suspended, the earlier rows are saved (COPIED), not needed (PLAIN) or unavailable (UNKNOWN)."""
 
     NONE = auto()
     COPIED = auto()
@@ -46,7 +47,11 @@ class _Hold(Enum):
 
 @dataclass(slots=True)
 class _Watch:
-    """table: as it was `stored` when it was last not held; None if there was none. caught: once changes are told."""
+    """This is the decoder's state for one subscribed table.
+
+    `table` is its stored definition when it was last not held, or None if it did not exist. `caught` is set once
+    changes are reported.
+    """
 
     key: Key
     copy: str
@@ -56,9 +61,9 @@ class _Watch:
 
 
 class Decoder:
-    """First `begin`, then `advance` or `settle`, then `follow`, then `decode` again and again.
+    """A decoder reports changes to the tables in `keys`. It is unusable after a method raises errors.Error.
 
-    keys: of the tables. All methods raise errors.Error, and it is of no use afterwards.
+    Call `begin`, then `advance` or `settle`, then `follow`, and then `decode` repeatedly.
     """
 
     def __init__(self, replayed: Replayed, changes: Changes, keys: Sequence[Key]) -> None:
@@ -71,48 +76,48 @@ class Decoder:
         self._copies = False
         self._ahead: Change | None = None
         self.applied = 0
-        """The position of the last change that was, or the end of the base backup."""
+        """This is the position of the last applied change, or the end of the base backup."""
         self._time_us = 0
         self._unwritten_bytes = 0
         self._written_at = time.monotonic()
 
     @property
     def connection(self) -> duck.Connection:
-        """On which its queries run."""
+        """Return the connection on which the decoder's queries run."""
         return self._replay.connection
 
     @property
     def catalog(self) -> Catalog:
-        """As of its position."""
+        """Return the catalog as of the current position."""
         return self._replayed.gateway.catalog
 
     @property
     def position(self) -> int:
-        """Up to which all changes are applied."""
+        """Return the position up to which all changes are applied."""
         return self._changes.position if self._ahead is None else self._ahead.position - 1
 
     @property
     def time_us(self) -> int:
-        """A moment before which nothing was acknowledged that is not applied."""
+        """Return a time before which all acknowledged commits are applied."""
         return max(self._time_us, self._changes.until_us)
 
     @property
     def tables(self) -> list[Table | None]:
-        """As they were defined when they were last not held."""
+        """Return the tables as they were defined when they were last not held."""
         return [watch.table for watch in self._watches]
 
     @property
     def knows_rows(self) -> bool:
-        """Whether it can tell all changes behind its position."""
+        """Return whether all changes after the current position can be reported."""
         return all(watch.hold is not _Hold.UNKNOWN for watch in self._watches)
 
     @property
     def is_settled(self) -> bool:
-        """Whether no table is held."""
+        """Return whether no table's capture is suspended."""
         return all(watch.hold is _Hold.NONE for watch in self._watches)
 
     def begin(self, base: BaseBackup, *, copies: bool) -> None:
-        """Go to the end of the base backup. copies: whether telling may have to begin while a table is held."""
+        """Replay to the end of the base backup. Set `copies` if reporting may have to start while a table is held."""
         self._replayed.apply(iter(lambda: self._next(base.end), None))
         self.applied, self._time_us, self._copies = base.end, base.end_us, copies
         for watch in self._watches:
@@ -122,12 +127,12 @@ class Decoder:
                 watch.table = self._table(watch.key)
 
     def advance(self, limit: int) -> None:
-        """Go to a position, or as far as the archive goes, and tell nothing."""
+        """Replay to a position, or to the end of the archive, without reporting changes."""
         while changes := self._batch(limit):
             self._pass(changes)
 
     def settle(self) -> bool:
-        """Go on until no table is held; whether the archive goes so far."""
+        """Replay until no table is held. Return False if the archive ends first."""
         while not self.is_settled:
             change = self._next(None)
             if change is None:
@@ -136,10 +141,10 @@ class Decoder:
         return True
 
     def follow(self, tables: Sequence[Table]) -> None:
-        """From now on changes are told. tables: its `tables`, which are all there."""
+        """Start reporting changes. `tables` is the value of the property `tables`, and all of them must exist."""
         self._copies = True
         for number, (watch, table) in enumerate(zip(self._watches, tables, strict=True)):
-            # In a switch the shards of before may have lost it.
+            # During a switch, the table may be gone from its former shards.
             rows = (
                 f"FROM {watch.copy}"
                 if watch.hold is _Hold.COPIED
@@ -148,7 +153,7 @@ class Decoder:
             watch.caught = Caught(self.connection, number, table, rows)
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """Apply the next changes up to a position; None if there are none now. The last one's queries end here."""
+        """Apply the next changes up to `limit`, or return None. This invalidates the previous batch's queries."""
         catches = [watch.caught for watch in self._watches if watch.caught is not None]
         for caught in catches:
             caught.clear()
@@ -166,7 +171,7 @@ class Decoder:
         return Decoded(changes, [net_changes.changes(one.table, one.name) for one in catches], redefined)
 
     def close(self) -> None:
-        """Give its connection up."""
+        """Close the decoder's connection."""
         self.connection.close()
 
     def _next(self, limit: int | None) -> Change | None:
@@ -184,13 +189,13 @@ class Decoder:
         return change
 
     def _batch(self, limit: int | None) -> list[Change]:
-        """The next changes, of which only the last can begin or end a hold."""
+        """Read the next batch of changes, of which only the last can suspend or resume capture."""
         changes: list[Change] = []
         size_bytes = 0
         is_held = not self.is_settled
         while len(changes) < TOGETHER and size_bytes < TOGETHER_BYTES and (change := self._next(limit)):
             changes.append(change)
-            # The commit that decides about a transaction's definitions is one of the reference shard.
+            # The commit that decides a transaction's DDL writes the reference shard.
             if isinstance(change, CatalogChange) or (is_held and REFERENCE_SHARD in change.shards):
                 break
             size_bytes += change.size_bytes
@@ -201,7 +206,7 @@ class Decoder:
         self._conclude(changes)
 
     def _conclude(self, changes: Sequence[Change]) -> Table | None:
-        """The commits of a batch have run: apply its catalog, begin and end holds. Returns as `Decoded.redefined`."""
+        """After a batch's commits, apply its catalog and suspend or resume capture. Return any redefined table."""
         last = changes[-1]
         if isinstance(last, CatalogChange):
             coming = catalog_in(last.data)
@@ -215,7 +220,7 @@ class Decoder:
         return next(filter(None, redefined), None)
 
     def _hold(self, watch: _Watch, coming: Catalog) -> None:
-        """Hold a table, if a catalog that is about to come asks for it."""
+        """Suspend a table's capture if the next catalog requires it."""
         if watch.hold is not _Hold.NONE:
             return
         before, after = watch.table, coming.table(*watch.key)
@@ -224,11 +229,11 @@ class Decoder:
             if before is not None and self._copies:
                 self._replay.execute(f"CREATE TEMP TABLE {watch.copy} AS {rows_of(before)}")
         elif watch.key in coming.resharding.closed and before and after and before.layout != after.layout:
-            # Not when it is closed: transactions that were under way commit until the switch.
+            # Closing the table is not enough, since open transactions can commit until the switch.
             watch.hold = _Hold.PLAIN
 
     def _release(self, watch: _Watch, number: int) -> Table | None:
-        """End a hold, if it is time. number: of the change that does. Returns the table if it is another by now."""
+        """Resume a table's capture at change `number`, if possible. Return the table if it was redefined."""
         catalog, before, caught = self.catalog, watch.table, watch.caught
         is_switching = watch.key in catalog.resharding.closed and watch.key not in catalog.grouped
         if watch.hold is not _Hold.NONE and (is_switching or self._is_changing(catalog, watch.key)):
@@ -251,7 +256,7 @@ class Decoder:
         return None if table is None else stored(self._replayed.gateway, table)
 
     def _is_changing(self, catalog: Catalog, key: Key) -> bool:
-        """Whether the shards may show of a table what is half done, or may be undone."""
+        """Return whether the shards may show DDL on a table that is incomplete or may be rolled back."""
         uncommitted = catalog.uncommitted
         has_committed = (
             uncommitted is not None

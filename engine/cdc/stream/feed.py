@@ -1,4 +1,4 @@
-"""What a subscription reads from, and when the files of a database do not say what a table is."""
+"""This module defines the feeds that subscriptions read, and detects when DDL makes a table's shards unreliable."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from ...storage.archive.changes import Change
 
 LOOK_S = 0.25
-"""How often the archive is asked for more."""
+"""The archive is polled at this interval."""
 
 
 @dataclass(frozen=True, slots=True)
 class Beginning:
-    """after: the position after which changes are wanted. is_exact: if not, a later one will do.
+    """A feed starts after the position `after`, or at a later one unless `is_exact`.
 
-    is_time: whether positions are commit times, as for distributed tables, or places in the one log.
+    With `is_time`, positions are commit times, as for distributed tables, instead of positions in a single log.
     """
 
     after: int
@@ -33,10 +33,10 @@ class Beginning:
 
 @dataclass(frozen=True, slots=True)
 class Decoded:
-    """Changes that were read together.
+    """This is a batch of decoded changes.
 
-    queries: for each table, one for its rows, as `netting.changes` makes it; none if no table has any. redefined: a
-    table that the last change has left another one, or none; the rows of that change do not count then.
+    `queries` has a query from `net_changes.changes` for each table, or is empty if no rows changed. `redefined` is a
+    table that the last change altered or dropped, in which case that change's rows are ignored.
     """
 
     changes: Sequence[Change]
@@ -45,46 +45,49 @@ class Decoded:
 
 
 class Feed(Protocol):
-    """The changes of some tables after `start`, in order. tables: as they are `stored` there. Raises errors.Error."""
+    """A feed delivers the changes of some tables after `start`, in order. Its methods raise errors.Error.
+
+    `tables` has their stored columns as of `start`.
+    """
 
     start: int
     tables: list[Table]
 
     @property
     def connection(self) -> duck.Connection:
-        """On which its queries run."""
+        """Return the connection on which the feed's queries run."""
 
     @property
     def catalog(self) -> Catalog:
-        """As of its position."""
+        """Return the catalog as of the current position."""
 
     @property
     def position(self) -> int:
-        """Up to which it has given all changes."""
+        """Return the position up to which all changes were delivered."""
 
     @property
     def time_us(self) -> int:
-        """A time before which nothing was acknowledged that it has not given."""
+        """Return a time before which all acknowledged commits were delivered."""
 
     def snapshot(self) -> list[str]:
-        """Before any `decode`: for each table, a query for its rows."""
+        """Return a query for each table's rows. This must be called before `decode`."""
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """The next changes up to a position; None if there are none now. The last one's queries end here."""
+        """Return the next changes up to `limit`, or None for now. This invalidates the previous batch's queries."""
 
     def close(self) -> None:
-        """Release what it holds. Closing twice is fine."""
+        """Release the feed's resources. This is idempotent."""
 
 
 def definition_of(table: Table) -> object:
-    """What a subscriber relies on."""
+    """Return the parts of a table's definition that subscribers rely on."""
     return table.columns, table.primary_key
 
 
 def is_changing(catalog: Catalog, key: Key, *, has_committed: bool = False) -> bool:
-    """Whether the shards may show of a table what is half done, or may be undone.
+    """Return whether the shards may show DDL on a table that is incomplete or may be rolled back.
 
-    has_committed: whether the transaction that has changed definitions is known to have.
+    `has_committed` means that the transaction that ran the DDL is known to have committed.
     """
     if key in closed_tables(catalog):
         if not has_committed:
@@ -96,11 +99,12 @@ def is_changing(catalog: Catalog, key: Key, *, has_committed: bool = False) -> b
 
 
 def _may_change(sql: str, name: str) -> bool:
-    """Whether a statement of a change of definitions may do something to the rows of a table of this folded name."""
+    """Return whether a DDL statement may affect the rows of the table with this lowercase name."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     is_about_index = words[:2] in (["CREATE", "INDEX"], ["CREATE", "UNIQUE"], ["DROP", "INDEX"])
-    is_about_default = words[0] == "ALTER" and "ALTER" in words[3:] and "TYPE" not in words  # Or NOT NULL.
+    # This also matches SET NOT NULL and DROP NOT NULL.
+    is_about_default = words[0] == "ALTER" and "ALTER" in words[3:] and "TYPE" not in words
     if is_about_index or is_about_default or words[0] == "COMMENT":
         return False
     return any(lexeme.identifier.lower() == name for lexeme in lexemes)

@@ -1,10 +1,12 @@
-"""The archived logs of a database and of its replication groups, merged into one order.
+"""This module merges the archived logs of a database and its replication groups into one order.
 
-Commit times respect causality, also between nodes (`proxy/node/carried_time.py`). A distributed transaction counts from
-its decision, which comes after all that it has waited for and before all that waited for it. Its other parts commit
-later, and are looked for ahead. So a time says exactly which transactions have been read, as in a restore.
-Promises: a transaction is given whole, and only when no log can bring an earlier one. All methods raise errors.Error.
-Leaves to others: whether the logs have the rows that are wanted (`captured.py`).
+Commit times respect causality, even between nodes (`proxy/node/carried_time.py`). A distributed transaction is ordered
+by its decision, which comes after everything it waited for and before everything that waited for it. Its other parts
+commit later, and are found by reading ahead. A time therefore says exactly which transactions have been read, as in a
+restore.
+
+A transaction is delivered whole, and only when no log can produce an earlier one. All methods raise errors.Error.
+`captured.py` checks that the logs have the wanted rows.
 """
 
 from __future__ import annotations
@@ -36,7 +38,10 @@ _KEPT_BYTES = 1 << 20
 
 @dataclass(slots=True)
 class Entry:
-    """A change in one log. decides, ends: the name of a distributed transaction that it decides, or is a part of."""
+    """This is a change in one log.
+
+    `decides` or `ends` names a distributed transaction that it decides or is part of.
+    """
 
     log: str
     change: Change
@@ -46,16 +51,16 @@ class Entry:
     ends: str = ""
 
     def captured(self) -> Iterable[Operation]:
-        """Its CAPTURED directives."""
+        """Return the entry's CAPTURED directives."""
         if self.kept is None and isinstance(self.change, Commit):
             return self.change.parts.captured()
         return self.kept or ()
 
 
 class Log:
-    """That of one database, after a key: a time if `is_time`, otherwise a position. base: to begin with, if any.
+    """This reads one database's log after a key, which is a time if `is_time` and otherwise a position.
 
-    catalog: as of the entries that were taken; None if the log does not go back so far.
+    It starts from `base`, if given. `catalog` is as of the entries taken, or None if the log does not go back that far.
     """
 
     def __init__(
@@ -72,7 +77,7 @@ class Log:
         self.timeline = timeline
         self.entries: deque[Entry] = deque()
         self.parts: dict[str, Entry] = {}
-        """Those of the entries that end distributed transactions, by name, until they are given."""
+        """This holds the undelivered entries that end distributed transactions, by transaction name."""
         self._after = after
         self._is_time = is_time
         start = base.start if base else min((one.after for one in timeline.segments()), default=0)
@@ -89,7 +94,7 @@ class Log:
 
     @property
     def horizon(self) -> int:
-        """The smallest key that an entry may have which was not taken."""
+        """Return a lower bound on the keys of the entries not yet taken."""
         return self.entries[0].key if self.entries else self._reached + 1
 
     @property
@@ -97,7 +102,7 @@ class Log:
         return self._changes.until_us if self._is_time else self._changes.position
 
     def read(self, limit: int | None = None) -> bool:
-        """Read one more entry, if the archive has it; whether it has. limit: a key after which none is needed."""
+        """Read one more entry, and return whether the archive had one. No entry after the key `limit` is needed."""
         for change in self._changes.read(until=lambda: limit is not None and self._reached >= limit):
             entry = Entry(self.name, change, change.time_us if self._is_time else change.position)
             if entry.key <= self._after:
@@ -136,9 +141,10 @@ class Log:
 
 
 class MergedLogs:
-    """That of the metadata group, and after `follow` those of other groups. position: up to which all is taken.
+    """This merges the metadata group's log with those of the groups passed to `follow`.
 
-    key_file: of the archive. wait: returns when it is worth asking the archive again.
+    All entries up to `position` have been taken. `key_file` is the archive's key, and `wait` sleeps until the next
+    poll.
     """
 
     def __init__(self, home: Log, after: int, key_file: str, scratch: Path, wait: Callable[[], None]) -> None:
@@ -148,10 +154,10 @@ class MergedLogs:
         self._scratch = scratch
         self._wait = wait
         self._late: set[str] = set()
-        """The groups that may have decided transactions before they captured their decisions."""
+        """These groups may have decided transactions before they began capturing their decisions."""
 
     def follow(self, groups: Collection[str]) -> None:
-        """From the position on, read these groups. One without tables has no part in any transaction."""
+        """Read these groups from the current position on. A group without tables takes part in no transaction."""
         self.logs = {name: log for name, log in self.logs.items() if name == HOME or name in groups}
         for name in set(groups) - self.logs.keys():
             while (log := self._open(name)) is None:
@@ -162,13 +168,13 @@ class MergedLogs:
                 self._late.add(name)
 
     def trust(self) -> None:
-        """Nothing before the position is wanted, so it does not matter what the groups have captured until then."""
+        """Disregard gaps in the groups' capture before the current position, since nothing earlier is wanted."""
         self._late = {
             name for name, log in self.logs.items() if not (log.catalog and log.catalog.archive.capture)
         }
 
     def peek(self, limit: int | None) -> list[Entry]:
-        """The entries with the next key, up to a limit; none if a log has yet to show that it has no earlier one."""
+        """Return the entries with the next key up to `limit`, or none while a log might still have an earlier one."""
         while True:
             log = min(self.logs.values(), key=lambda one: (one.horizon, bool(one.entries)))
             key = log.horizon
@@ -181,7 +187,7 @@ class MergedLogs:
                 return []
 
     def take_commits(self, firsts: Collection[Entry], wanted: Collection[str]) -> list[Entry] | None:
-        """Take commits that `peek` has given. Returns their parts in the wanted logs; None if one is missing yet."""
+        """Take commits returned by `peek`. Return their parts in the wanted logs, or None if one is still missing."""
         names = [(entry.decides, group.lower()) for entry in firsts for group in prepared_in(entry.decides)]
         needed = [(name, self.logs[group]) for name, group in names if group in wanted]
         for name, log in needed:
@@ -203,7 +209,7 @@ class MergedLogs:
         return [one for one in parts if one.log in wanted]
 
     def check_exists(self, name: str) -> None:
-        """Raise OperationalError if nothing more will come into the log of a group."""
+        """Raise OperationalError if a group's log will receive no more entries."""
         timeline, log = self.logs[HOME].timeline, self.logs.get(name)
         if all(group.name.lower() != name for group in outlines_from(timeline, None)[0].groups):
             raise _lacks(name, "was dropped before it had archived all its commits")
@@ -211,7 +217,7 @@ class MergedLogs:
             raise _lacks(name, "has started a new timeline")
 
     def _open(self, name: str) -> Log | None:
-        """The log of a group, once it goes as far as the position."""
+        """Open a group's log and wait until it reaches the position. Return None if it has no archive yet."""
         home = self.logs[HOME].timeline
         groups = (group for outline in outlines_from(home, self.position) for group in outline.groups)
         if (id_ := next((one.id for one in groups if one.name.lower() == name), None)) is None:
@@ -229,19 +235,19 @@ class MergedLogs:
 
 
 def base_before(timeline: Timeline, key: int, *, is_time: bool) -> BaseBackup | None:
-    """The last base backup that had ended by a time or a position."""
+    """Return the last base backup that had ended by a time or position, or None."""
     bases = map(timeline.base, reversed(timeline.base_ids()))
     return next((one for one in bases if (one.end_us if is_time else one.end) <= key), None)
 
 
 def table_of(captured: Operation) -> tuple[str, str]:
-    """The key of the table that a CAPTURED directive has rows of."""
+    """Return the key of the table whose rows a CAPTURED directive holds."""
     schema, name, *_ = captured.parameters or ()
     return schema, name
 
 
 def values_of(captured: Operation) -> list[Row]:
-    """The rows of a CAPTURED directive that has them as a parameter."""
+    """Return the rows of a CAPTURED directive that carries them as a parameter."""
     return cast("list[Row]", [*(captured.parameters or ())][2])
 
 

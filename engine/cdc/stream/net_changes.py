@@ -1,9 +1,10 @@
-"""From rows that came and went to the changes that a subscriber is told, as SQL.
+"""This module generates the SQL that turns added and removed rows into a subscriber's changes.
 
-Rows wait in a table with the number of their commit and a sign. What a commit has both brought and taken away cancels
-out; a row that goes and one that comes with the same primary key are an update.
-Promises: values that are equal and not the same, such as 0.0 and -0.0, differ here. The order of the rows depends on
-nothing but their values, so that who reads a transaction again can pass over those that he has had.
+Rows are buffered with the number of their commit and a sign. Rows that a commit both added and removed cancel out, and
+a removed and an added row with the same primary key form an update.
+
+Values that are equal but distinct, such as 0.0 and -0.0, count as different. Row order depends only on the values, so a
+client that rereads a transaction can skip the rows that it already has.
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ from ...types import quote_string
 
 
 def values_of(table: Table) -> list[str]:
-    """What the columns of a table are called where its rows wait, beside `change`, `sign` and `number`."""
+    """Return the names of a table's columns in its row buffer."""
     return [f"v{at}" for at in range(len(table.columns))]
 
 
 def changes(table: Table, caught: str) -> str:
-    """A query for `change`, `kind`, `place` and the values. caught: where the rows wait.
+    """Return a query for `change`, `kind`, `place` and the values, over the buffer table `caught`.
 
-    Deletes come first, then updates, then inserts: so a unique value is given up before another row takes it.
+    Deletes come first, then updates, then inserts, so a unique value is released before another row takes it.
     """
     values = values_of(table)
     listed = ", ".join(values)
@@ -31,7 +32,7 @@ def changes(table: Table, caught: str) -> str:
         f"SELECT *, {_identity(table)} AS identity FROM (SELECT change, system.main.sum(sign) AS times, {listed}"
         f" FROM {caught} GROUP BY change, {listed}, {_digest(values)} HAVING times <> 0)"
     )
-    # A window would tell the same, but needs more memory than a copy has.
+    # A window function would also work, but needs more memory than a private copy has.
     twice = "SELECT change, identity FROM net GROUP BY ALL HAVING system.main.count(*) = 2"
     updated = f"SELECT *, true AS is_update FROM ({twice}) WHERE {bool(table.primary_key)}"
     kind = (
@@ -49,15 +50,15 @@ def changes(table: Table, caught: str) -> str:
 
 
 def snapshot(table: Table, rows: str) -> str:
-    """As `changes`, for all rows of a query, which are those of the table."""
+    """Return a query like that of `changes`, for a snapshot of the table given by the query `rows`."""
     listed = ", ".join(values_of(table))
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
 
 def side_by_side(tables: Sequence[Table], queries: Sequence[str], types: Sequence[str]) -> str:
-    """One query for those of several tables, in order: the commit, the table's number, the kind, then all columns.
+    """Combine several tables' queries into one ordered query for the commit, table number, kind and all columns.
 
-    types: as which each of these is to come; an empty string for its own.
+    `types` has the type to cast each column to, or an empty string for no cast.
     """
     names = [[f"t{number}_{value}" for value in values_of(table)] for number, table in enumerate(tables)]
     parts = [
@@ -73,7 +74,7 @@ def side_by_side(tables: Sequence[Table], queries: Sequence[str], types: Sequenc
 
 
 def _identity(table: Table) -> str:
-    """Bytes that tell rows apart, and order them: by their primary key, or else by their first column."""
+    """Return SQL for a key that distinguishes rows, and orders them by primary key or else by their first column."""
     values = values_of(table)
     if not table.primary_key:
         return _sort_key([values[0], _digest(values)])
@@ -88,7 +89,7 @@ def _sort_key(values: Iterable[str]) -> str:
 
 
 def _digest(values: Iterable[str]) -> str:
-    """Of their texts, which no collation takes for equal, and which no version of DuckDB hashes otherwise."""
+    """Return SQL that hashes the values' texts, independently of collations and DuckDB versions."""
     texts = ", ".join(f"CAST({value} AS VARCHAR)" for value in values)
     return f"system.main.md5_number(CAST([{texts}] AS VARCHAR))"
 

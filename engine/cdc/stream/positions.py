@@ -1,6 +1,6 @@
-"""Positions as subscribers keep them: a timeline's name, and a place in its log or, after `t`, a commit time.
+"""A subscriber's position is a timeline name followed by a log position, or by `t` and a commit time.
 
-Distributed tables are in several logs, so their positions are times. Those of one timeline and kind sort as texts.
+Distributed tables span several logs, so their positions are times. Positions of one timeline and kind sort as text.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ _ANEW = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
 
 
 def position_text(timeline: str, position: int, *, is_time: bool = False) -> str:
-    """The text for one."""
+    """Format a position for subscribers."""
     return f"{timeline}/{'t' * is_time}{position:016}"
 
 
 def is_time(text: str) -> bool:
-    """Whether the text of one has a time."""
+    """Return whether a formatted position is a commit time."""
     return "/t" in text
 
 
 def parse_position(text: str, timeline: str) -> int:
-    """The place that a text means in this timeline. Raises ProgrammingError."""
+    """Parse a position, which must belong to this timeline. Raises ProgrammingError."""
     found = _POSITION.fullmatch(text)
     if found is None:
         raise ProgrammingError(
@@ -44,7 +44,7 @@ def parse_position(text: str, timeline: str) -> int:
 
 
 def expired(text: str) -> OperationalError:
-    """That no base backup leads to a position any more."""
+    """Return the error for a position that precedes all remaining base backups."""
     return OperationalError(
         f"position '{text}' has expired: the archive has no earlier base backup",
         sqlstate="72000",
@@ -53,7 +53,7 @@ def expired(text: str) -> OperationalError:
 
 
 def uncaptured(table: str, text: str) -> OperationalError:
-    """That the log lacks the rows of a distributed table."""
+    """Return the error for a distributed table whose changes were not captured."""
     return OperationalError(
         f"the changes of table {table} after position '{text}' were not captured",
         sqlstate="72000",
@@ -63,5 +63,5 @@ def uncaptured(table: str, text: str) -> OperationalError:
 
 
 def ahead(text: str) -> ProgrammingError:
-    """That the log does not go so far."""
+    """Return the error for a position past the end of the archive."""
     return ProgrammingError(f"position '{text}' is past the end of the archive", sqlstate="22023", hint=_ANEW)

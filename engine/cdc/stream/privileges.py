@@ -1,7 +1,7 @@
-"""Who may follow tables: who may read them now, and might at the positions that he is told of.
+"""A subscriber must be allowed to read its tables both now and at the positions that it receives.
 
-So nobody gets rows that he never could read, or the past of another table of the same name.
-Roles and their members are always those of now.
+It therefore never gets rows that it could not have read, or the history of another table of the same name. Roles and
+memberships are always the current ones.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Subscriber:
-    """A client with the tables that it follows. Its methods raise errors.Error where it may not."""
+    """This is a client with its subscribed tables. Its methods raise errors.Error if access is denied."""
 
     gateway: Gateway
     client: Client
     keys: Sequence[Key]
 
     def check(self, then: Catalog | None = None) -> None:
-        """By the grants in force. then: the catalog where it reads, whose grants count for tables that are gone."""
+        """Check the current grants. For dropped tables, use `then`, the catalog at the read position."""
         if (role := self._role()) is None:
             return
         for key in self.keys:
@@ -40,7 +40,7 @@ class Subscriber:
             _check_sees_all_rows(self.gateway.access.rules, role, key)
 
     def check_past(self, then: Catalog) -> None:
-        """By the grants of a catalog of the past, or of the one before what is uncommitted in it."""
+        """Check the grants of a past catalog, preferring its state before any uncommitted DDL."""
         if (role := self._role()) is None:
             return
         settled = then if then.uncommitted is None else then.uncommitted.levels[0].before
@@ -50,7 +50,7 @@ class Subscriber:
                 self._check_in(role, key, known)
 
     def _role(self) -> str | None:
-        """None for a client that may read everything."""
+        """Return the client's role, or None if it may read everything."""
         role = self.gateway.access.restricted_role(self.client)
         return None if role is None else role.name
 

@@ -1,6 +1,6 @@
-"""Runs operations on the private copy, and catches the rows that they add to some tables and remove from them.
+"""This module replays operations on the private copy, and captures the rows that they add and remove.
 
-Leaves to others: which tables, and when their shards tell the truth about them (`decoder.py`).
+`decoder.py` decides which tables are captured, and when.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from ...types import quote_identifier
 from .caught import Caught
 
 _Numbered = tuple[int, Operation]
-"""An operation, behind the number of its commit among those that are run together."""
+"""This pairs a commit's index in the batch with one of its operations."""
 
 
 class Replay:
-    """The one connection to the private copy on which this is done. All methods raise errors.Error."""
+    """This replays commits on a single connection to the private copy. All methods raise errors.Error."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -36,7 +36,7 @@ class Replay:
         settings.settle(self.connection)
 
     def run(self, commits: Sequence[Commit], catching: Sequence[Caught]) -> None:
-        """Run commits, and catch their rows under their places in the list."""
+        """Replay commits, and buffer their changed rows under each commit's index in the list."""
         for shard, operations in _by_shard(self.connection, commits):
             if shard != self._shard:
                 use_shard(self.connection, shard)
@@ -59,7 +59,7 @@ class Replay:
         return self._gateway.catalog.tables[caught.table.key]
 
     def _targets(self, here: dict[tuple[str, str], Caught]) -> Callable[[Operation], tuple[str, str] | None]:
-        """What tells of an operation which of these tables it changes, if any."""
+        """Return a function that finds which of these tables an operation writes, if any."""
         schemas = {one.name.lower() for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
 
         def target_of(operation: Operation) -> tuple[str, str] | None:
@@ -67,7 +67,7 @@ class Replay:
             name = name_of_target(sql) if here and reach.verb_of(sql) is not None else None
             if name is None:
                 return None
-            # Of two parts the first is the database, unless it is a schema. Our own is on every shard.
+            # In a two-part name, the first part is a database unless it is a schema. Every shard has `duckraft`.
             has_schema = len(name) > 2 or (len(name) == 2 and name[0].lower() in {*schemas, "duckraft"})
             key = (name[-2].lower() if has_schema else "main", name[-1].lower())
             return key if key in here else None
@@ -89,7 +89,7 @@ class Replay:
                 self.execute("COMMIT")
 
     def _catch_listed(self, caught: Caught, shard: int, inserts: Sequence[_Numbered]) -> None:
-        """Many small inserts at once: the order of the new rows tells whose they are."""
+        """Replay many small inserts at once, and attribute the new rows to commits by their order."""
         changes = [change for change, operation in inserts for _ in range(reach.listed_rows(operation))]
         for operation in joined(operation for _, operation in inserts):
             apply(self.connection, operation)
@@ -110,7 +110,7 @@ class Replay:
 
 
 def rows_of(table: Table) -> str:
-    """A query for all rows of a table in a private copy."""
+    """Return a query for all rows of a table in a private copy."""
     places = (table_on(home, table.schema, table.name) for home in table.homes)
     return " UNION ALL ".join(f"SELECT {_listed(table)} FROM {place}" for place in places)
 
@@ -120,14 +120,14 @@ def _listed(table: Table) -> str:
 
 
 def _lists_rows(operation: Operation) -> bool:
-    """Whether it is an INSERT that adds just the rows which it lists."""
+    """Return whether an operation is an INSERT that adds exactly the rows that it lists."""
     return bool(operation.head) and operation.sql[:11].upper() == "INSERT INTO"
 
 
 def _by_shard(
     connection: duck.Connection, commits: Sequence[Commit]
 ) -> Iterator[tuple[int, list[_Numbered]]]:
-    """Their operations, as many of one shard together as memory allows. No shard reads another."""
+    """Group the commits' operations by shard, as far as memory allows. This is safe as no shard reads another."""
     waiting: dict[int, list[_Numbered]] = {}
     size_bytes = 0
     for number, commit in enumerate(commits):

@@ -1,4 +1,4 @@
-"""The rows that tables of a cluster had at a time, from a point-in-time restore into the scratch directory."""
+"""This module reads a cluster's tables as of a time, from a point-in-time restore in the scratch directory."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def read_snapshot(
     tables: Sequence[Caught],
     owners: Mapping[Key, Collection[str]],
 ) -> None:
-    """Fill these with the rows of their tables. owners: the groups that together have each row once."""
+    """Fill the buffers with their tables' rows. `owners` lists the groups that together hold each row once."""
     target = Target(time_us)
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
     with scratch_place(gateway) as place:

@@ -1,4 +1,4 @@
-"""What SUBSCRIBE does before its first row: which tables it means, and where in the archive it begins and ends."""
+"""This module starts a SUBSCRIBE: it resolves the tables, and the start and end positions in the archive."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from .subscription import Subscription
 
 
 def subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run one. Raises errors.Error."""
+    """Run a SUBSCRIBE statement. Raises errors.Error."""
     gateway = context.gateway
     if context.client.protocol not in (EMBEDDED, "lines") and not context.client.node:
         raise NotSupportedError(
@@ -66,13 +66,13 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
 def _bounds(
     context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
 ) -> tuple[Beginning, int | None]:
-    """Where a subscription begins, and where it ends."""
+    """Return a subscription's start, and its end position or None if it is unbounded."""
     gateway = context.gateway
     given = None if asked.position is None else parse_position(asked.position, timeline.name)
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
     by_time = is_distributed if asked.position is None else is_time(asked.position)
     while given is None and not timeline.base_ids():
-        wait(gateway, timeline)  # The first one is being taken.
+        wait(gateway, timeline)  # The first base backup is being taken.
     now = 0
     if given is None or asked.until_now:
         with closing(context.run(_asking(gateway, keys), None)) as result:
@@ -84,7 +84,7 @@ def _bounds(
 
 
 def _asking(gateway: Gateway, keys: Sequence[Key]) -> str:
-    """What has the primary capture those of some tables that exist, and tell the position."""
+    """Return the statement that makes the primary capture the existing tables among `keys` and report its position."""
     names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
     return f"{ASK_POSITION} OF {', '.join(names)}"
 
@@ -96,7 +96,7 @@ def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
 
 
 def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
-    """SUBSCRIBE POSITION OF, on the primary."""
+    """Run SUBSCRIBE POSITION OF on the primary."""
     gateway = context.gateway
     archiver = gateway.shared(Archiver)
     name = archiver.timeline().name
@@ -114,7 +114,7 @@ def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
 
 
 def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
-    """Have these tables captured. Local ones can do without, if long transactions or older nodes are in the way."""
+    """Enable capture for tables. Local tables go without it if long transactions or older nodes prevent that."""
 
     def with_them(setting: str) -> str:
         kept = (key for key in streamed_keys(setting) if gateway.catalog.listed_table(*key))
@@ -133,7 +133,7 @@ def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
 
 
 def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
-    """That of the table which a name means in the session. is_past: a superuser may name one that is gone."""
+    """Resolve a table name to its key. With `is_past`, a superuser may name a dropped table."""
     gateway = context.gateway
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
     meant = name_of_target(context.as_meant(insert)) or name

@@ -1,9 +1,11 @@
-"""One subscription: its rows come from a feed, as they are asked for.
+"""A subscription pulls rows from a feed as its client fetches them.
 
 It reads captured rows where the log has them, and otherwise a private copy, until the log has them again.
-Promises: all work is done in the reader's thread, so a slow reader holds nobody up. No row is given out without the
-right to read its table. Whatever ends it takes the copy away.
-Leaves to others: the statement (`statement.py`), and the feeds (`captured.py`, `copies.py`).
+
+All work happens in the reader's thread, so a slow reader delays no other session. No row is delivered without the
+privilege to read its table. The copy is deleted however the subscription ends.
+
+`statement.py` handles the statement, and `captured.py` and `copies.py` implement the feeds.
 """
 
 from __future__ import annotations
@@ -35,19 +37,19 @@ from .feed import LOOK_S, Beginning, Decoded, Feed, definition_of, is_changing
 from .privileges import Subscriber
 
 PROGRESS_S = 10.0
-"""How long no row may come."""
+"""A progress row is sent after this long without any row."""
 
 _ASK_S = 10.0
-"""How often one that reads a copy asks again for its tables to be captured."""
+"""A subscription that reads a copy requests capture of its tables again at this interval."""
 LEAST_MEMORY_BYTES = 256 << 20
-"""Of a copy. It has more if that is less than its share of what the database has."""
+"""A copy gets its share of the database's memory limit, but at least this much."""
 
 
 class Subscription:
-    """A `RowSource` whose `fetchmany` waits until there is a row. Any thread may close it. Raises errors.Error.
+    """This `RowSource` blocks in `fetchmany` until there is a row. Any thread may close it. Raises errors.Error.
 
-    until: the position at which it ends; None for never. as_texts: moments and intervals come as texts, which have all
-    their values. ask_capture: has the primary capture the tables, if it can.
+    It ends at the position `until`, or never if that is None. With `as_texts`, timestamps and intervals are returned as
+    text, which can represent all their values. `ask_capture` asks the primary to capture the tables.
     """
 
     def __init__(
@@ -87,7 +89,7 @@ class Subscription:
         self._batches = self._all_rows(beginning)
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; none at the end."""
+        """Return up to `size` more rows, or an empty list at the end."""
         with self._working:
             self._check()
             if not self._ready:
@@ -101,7 +103,7 @@ class Subscription:
             return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows up to the end, which only one with UNTIL has."""
+        """Return all remaining rows. This requires a subscription with UNTIL."""
         if self._until is None:
             raise ProgrammingError(
                 "cannot fetch all rows of an unbounded subscription",
@@ -111,7 +113,7 @@ class Subscription:
         return [row for rows in iter(lambda: self.fetchmany(BATCH_ROWS), []) for row in rows]
 
     def close(self) -> None:
-        """End it, and take its copy away. Closing twice is fine."""
+        """End the subscription, and delete its copy. This is idempotent."""
         self._is_closed = True
         while not self._working.acquire(timeout=0.01):
             self._wake()
@@ -120,7 +122,7 @@ class Subscription:
         finally:
             self._working.release()
 
-    # Its feeds.
+    # Feeds
 
     def _open(self, beginning: Beginning) -> Feed:
         is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
@@ -132,7 +134,7 @@ class Subscription:
         return self._new_copy(beginning)
 
     def _needs_no_copy(self) -> bool:
-        """Whether it reads a copy, though the log has all changes from here on."""
+        """Return whether the feed is a copy although the log has all changes from here on."""
         feed = self._feed
         if (
             not isinstance(feed, Copy)
@@ -146,7 +148,7 @@ class Subscription:
             for key in self._subscriber.keys
         )
 
-    # Its memory. DuckDB keeps there all that one UPDATE has changed, so the copy may need as much as the database had.
+    # DuckDB holds all of an UPDATE's changes in memory, so a copy may need as much memory as the database had.
 
     def _new_copy(self, beginning: Beginning) -> Copy:
         while True:
@@ -157,16 +159,16 @@ class Subscription:
                     raise
 
     def _takes_more_after(self, error: Error) -> bool:
-        """Give the next copy more memory, if that may help and there is more."""
+        """Raise the next copy's memory limit if that may fix the error, and return whether it was raised."""
         if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
             return False
         self._memory_bytes = self._most_memory_bytes
         return True
 
-    # Its rows.
+    # Rows
 
     def _all_rows(self, beginning: Beginning) -> Iterator[list[Row]]:
-        """Those of one feed after another. A copy that runs out of memory between two transactions is made anew."""
+        """Yield the rows of successive feeds. A copy that runs out of memory between transactions is recreated."""
         anew: Beginning | None = replace(beginning, after=self._feed.start, is_exact=True)
         if not beginning.with_snapshot:
             yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
@@ -199,7 +201,7 @@ class Subscription:
         return self._until is not None and self._position >= self._until
 
     def _rows_of_feed(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
-        """Up to the end, or until a copy is no longer needed."""
+        """Yield the current feed's rows until the end, or until its copy is no longer needed."""
         feed = self._feed
         if with_snapshot:
             yield from self._snapshot()
@@ -236,7 +238,7 @@ class Subscription:
         yield [self._mark(RowKind.COMMIT, head)]
 
     def _transactions(self, decoded: Decoded, count: int) -> Iterator[list[Row]]:
-        """The rows of each of the first changes that has some, with a mark behind them."""
+        """Yield the rows of the first `count` changes, with a commit marker after each change that has rows."""
         current, head = None, ()
         for fetched in self._fetched(decoded.queries) if decoded.queries else ():
             rows: list[Row] = []
@@ -271,10 +273,10 @@ class Subscription:
     def _text(self, position: int) -> str:
         return positions.position_text(self._timeline.name, position, is_time=self._is_time)
 
-    # What ends it.
+    # Termination
 
     def _end_at(self, decoded: Decoded) -> Error | None:
-        """Why the last of some changes cannot be told, nor any behind it."""
+        """Return the error that ends the subscription at a batch's last change, or None."""
         last = decoded.changes[-1]
         if decoded.redefined is not None:
             return self._redefined(decoded.redefined, last.position)
