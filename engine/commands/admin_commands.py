@@ -1,4 +1,4 @@
-"""Admin commands: read by the registry's grammars, done by the methods that the Python API has too."""
+"""This module parses admin commands with the registry's grammars, and runs them by the Python API's methods."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from ..types import Parameters
 from . import databases
 
 _UNKNOWN = ("42601", "42P01")
-"""What DuckDB says of a first word that it does not know, and of a SHOW."""
+"""DuckDB raises these SQLSTATEs for an unknown first word and for an unknown SHOW."""
 
 
 def administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """A statement whose kind is ADMIN. Raises errors.Error."""
+    """Run a statement whose kind is ADMIN. Raises errors.Error."""
     sql = statement.text
     if statement.object_kind == "DATABASE":
         return databases.run(context, sql, parameters)
-    from ..admin import registry  # Late: no other statement needs it.
+    from ..admin import registry  # Imported lazily: no other statement needs it.
     from ..admin.command import Call
 
     command = registry.command_of(sql)
@@ -36,7 +36,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
             "syntax error", sqlstate="42601", position=error.position, hint=error.hint
         ) from None
     own = context.connections.transactions
-    context.wants_arrow = None  # What the command asks is for itself, and its own rows are values.
+    context.wants_arrow = None  # The command's internal queries and its own result use Python values.
     call = Call(
         context.gateway,
         own.session,
@@ -51,7 +51,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
 
 
 def better(sql: str, error: BaseException) -> ProgrammingError | None:
-    """A better error for a statement that DuckDB does not know, where it is nearly an admin command."""
+    """Return a more helpful error if a statement that DuckDB rejected resembles an admin command, or else None."""
     if not isinstance(error, ProgrammingError) or error.sqlstate not in _UNKNOWN or error.hint is not None:
         return None
     from ..admin import registry

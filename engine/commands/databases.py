@@ -1,7 +1,6 @@
-"""CREATE DATABASE and DROP DATABASE: where they can be said, and by whom.
+"""This module checks where and by whom CREATE DATABASE and DROP DATABASE may be run.
 
-Leaves to others: making and removing one (`gateway/services/databases.py`), the right to DEFINE
-(`executor/privileges`).
+`gateway/services/databases.py` creates and removes databases, and `executor/privileges` checks the DEFINE privilege.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from ..types import Parameters
 
 
 def run(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run either. Raises errors.Error."""
+    """Run CREATE DATABASE or DROP DATABASE. Raises errors.Error."""
     statement = parse_database(sql)
     tag = "CREATE DATABASE" if isinstance(statement, CreateDatabase) else "DROP DATABASE"
     if parameters is not None:
@@ -53,7 +52,7 @@ def _databases(context: Context, tag: str) -> Databases:
 
 
 def _create(context: Context, databases: Databases, statement: CreateDatabase, who: str | None) -> None:
-    """who: the role that asks; None for one that may do this to all databases."""
+    """Create a database. `who` is the requesting role, or None if it is unrestricted."""
     if statement.if_not_exists and databases.exists(statement.name):
         context.notices.append(Notice(f'database "{statement.name}" already exists, skipping', "42P04"))
         return
@@ -62,7 +61,7 @@ def _create(context: Context, databases: Databases, statement: CreateDatabase, w
     if statement.owner is not None and access.has_users:
         owner = access.role(statement.owner).name
     if who is not None:
-        # A user that names no database would be taken to the one of its name.
+        # A user who specifies no database connects to the one with the user's name.
         for role in (access.find(owner), access.find(statement.name)):
             if role is not None and role.name not in access.acting_as(who):
                 raise ProgrammingError(

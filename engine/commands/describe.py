@@ -1,9 +1,8 @@
-"""What a statement takes and gives, told before it runs: the types of its parameters, and its columns.
+"""This module determines a statement's parameter types and result columns without running it.
 
-Promises: nothing is run and nothing changes. A parameter has the type that the place where it stands asks for; where
-it could be anything, the one that was declared for it or, failing that, the first of a few with which DuckDB accepts
-the statement. Such a parameter is cast in the text that comes back, so that what was told stays true for every value.
-Leaves to others: statements of which only running them tells (`columns` is None).
+A parameter has the type that its context requires. If that is ambiguous, it has its declared type or, failing that, the
+first of a few candidates that DuckDB accepts. Such a parameter is cast in the returned SQL, so that the description
+holds for every value. If only running the statement would reveal its columns, `columns` is None.
 """
 
 from __future__ import annotations
@@ -47,29 +46,29 @@ _SILENT = frozenset(StatementKind) - {
     StatementKind.CHECKPOINT,
     StatementKind.SETTING,
 }
-"""Kinds that give no rows, if they are neither queries nor changes."""
+"""Apart from queries and DML, these kinds return no rows."""
 
 _MOST_PARAMETERS = 65_535
-"""PostgreSQL's protocol counts them in two bytes."""
+"""PostgreSQL's protocol counts parameters in two bytes."""
 _DIGITS = len(str(_MOST_PARAMETERS))
 _CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[]", "BIGINT[]")
-"""What a parameter may be that nobody has said anything about."""
+"""These types are tried for a parameter whose type is neither declared nor inferred."""
 
 _CAST_TO_TEXT = re.compile(r"\$\d+::(?:varchar|text)\b(?!\s*\[|\s+array\b)", re.IGNORECASE)
 _WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
 _TOLD_BY_TEXT = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
-"""First words of queries that DESCRIBE takes; SHOW, CALL and others are queries too."""
+"""DESCRIBE accepts queries that begin with these words, but not others such as SHOW and CALL."""
 
 _LONGEST_TEXT = 10_000
-"""Of a statement whose description is kept."""
+"""Descriptions of longer statements are not cached."""
 
 
 @dataclass(frozen=True, slots=True)
 class Described:
-    """A statement before it runs.
+    """This describes a statement before it runs.
 
-    sql: the text to run, with its parameters numbered. parameters: the DuckDB type of each, in order. columns: of its
-    rows, none for a statement without; None if only running it tells.
+    `sql` is the text to run, with numbered parameters, and `parameters` holds their DuckDB types. `columns` is empty if
+    the statement returns no rows, and None if they are unknown until it runs.
     """
 
     sql: str
@@ -91,18 +90,18 @@ class Descriptions(BoundedCache[Hashable, Described]):
 
 
 def parameter_count(sql: str) -> int:
-    """How many parameters a text with `$1`, `$2`, … has.
+    """Return the highest parameter number (`$1`, `$2`, …) in `sql`.
 
-    Raises ProgrammingError for named ones, and for numbers that no client can send a value for.
+    Raises ProgrammingError for named parameters, and for numbers that no client can send a value for.
     """
     return max(_numbers(sql), default=0)
 
 
 def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) -> Described:
-    """What the one statement in `sql` takes and gives.
+    """Describe the parameters and columns of the single statement in `sql`.
 
-    declared: the DuckDB types that are known of parameters, by their number; None for one that is not. Raises
-    errors.Error if the statement could not run.
+    `declared` holds the known DuckDB types of the parameters in order, with None for unknown ones. Raises errors.Error
+    if the statement could not run.
     """
     statement = Statement(sql).numbered
     text, kind = statement.text, statement.kind
@@ -135,9 +134,9 @@ def _type_changes_within(context: Context, sql: str, known: list[str | None]) ->
 
 
 def types_of_places(context: Context, sql: str) -> dict[int, str]:
-    """The DuckDB types that a query or a change asks for where its parameters stand, by their numbers.
+    """Return the DuckDB types that a query or DML requires of its parameters, by number.
 
-    Those that could be anything are not among them. Raises errors.Error if there is no such table to change.
+    Ambiguous parameters are omitted. Raises errors.Error if the target table does not exist.
     """
     sql = number_parameters(sql)
     kind = Statement(sql).kind
@@ -150,7 +149,7 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
 
 
 def binder_errors(context: Context, sql: str) -> Iterator[str]:
-    """What DuckDB's binder objects to in a query or DML: first in the DML of its WITH clause. Raises errors.Error."""
+    """Yield DuckDB's binder errors for a query or DML, first for the DML in its WITH clause. Raises errors.Error."""
     for one in changes_within(sql):
         if one.is_at_top:
             yield from binder_errors(context, with_common(one.before, sql[one.start : one.end]))
@@ -165,7 +164,7 @@ def binder_errors(context: Context, sql: str) -> Iterator[str]:
 
 
 def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
-    """A text with the same parameters and columns that DuckDB can bind."""
+    """Return SQL with the same parameters and columns that DuckDB can bind."""
     fill_system_tables(context.gateway, sql)
     asked = as_queries(without_row_locks(sql))
     if kind in QUERIES:
@@ -179,11 +178,11 @@ def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
 
 
 def _told(context: Context, statement: Statement) -> tuple[Column, ...] | None:
-    """The columns of what is neither a query nor a change; None if only running it tells, which does no harm then."""
+    """Return the columns of a utility statement, or None if it must be run to find out, which is then harmless."""
     text, kind = statement.text, statement.kind
     match kind:
         case StatementKind.ADMIN:
-            from ..admin import registry  # Late: no other statement needs it.
+            from ..admin import registry  # Imported lazily: no other statement needs it.
 
             return registry.columns_of(text)
         case StatementKind.EXPLAIN:
@@ -200,7 +199,7 @@ def _told(context: Context, statement: Statement) -> tuple[Column, ...] | None:
 
 
 def _told_of_prepared(context: Context, statement: Statement) -> tuple[Column, ...] | None:
-    """Those of the statement that an EXECUTE runs; PREPARE and DEALLOCATE have none."""
+    """Return the columns of the statement that EXECUTE runs. PREPARE and DEALLOCATE have none."""
     prepared = context.prepared.get(statement.executed_name)
     if prepared is None:
         return ()
@@ -208,17 +207,17 @@ def _told_of_prepared(context: Context, statement: Statement) -> tuple[Column, .
 
 
 def _with_numbers(sql: str, parameters: Sequence[str]) -> str:
-    """The text with a number for each of its parameters, which may have names."""
+    """Replace each parameter, which may be named, with its number."""
     return with_parameters_replaced(sql, lambda name: f"${parameters.index(name) + 1}")
 
 
 def _is_number(name: str) -> bool:
-    """Whether this is the number of a parameter; what Unicode has beside 0 to 9 is a name."""
+    """Return whether a parameter is numbered. Non-ASCII digits count as a name."""
     return name.isascii() and name.isdigit()
 
 
 def _numbers(sql: str) -> set[int]:
-    """The numbers of the parameters that are in a text."""
+    """Return the numbers of the parameters in `sql`."""
     found: set[int] = set()
     for lexeme in scan(sql):
         if lexeme.kind is not Kind.PARAMETER or lexeme.text == "?":
@@ -245,14 +244,14 @@ def _numbers(sql: str) -> set[int]:
 def binding_connection(
     context: Context, sql: str, kind: StatementKind
 ) -> AbstractContextManager[duck.Connection]:
-    """Where the statement can be bound: for a change, where its target is a table.
+    """Return a connection on which a statement can be bound. For DML, its target must be a real table there.
 
-    Not on the session's own connections, where an error would end a transaction, but for what only they know.
+    An error on the session's own connection would abort a transaction, so it is used only if session state is needed.
     """
     shard = shard_of_target(context, sql) if kind in ROW_WRITES else None
     may_read_files = context.may_read_files or permission.may_read_files(context)
     if not may_read_files:
-        context.gateway.access.keep_files_out()  # It may be the first that the server sees of such a client.
+        context.gateway.access.keep_files_out()  # This may be the first such client that the server sees.
         closed_files.check(sql)
     if shard is None and context.has_own_state:
         context.connections.permit_files(is_permitted=may_read_files)
@@ -261,9 +260,9 @@ def binding_connection(
 
 
 def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
-    """The types that the places of parameters ask for.
+    """Infer the types of all parameters from their context.
 
-    Each that DuckDB leaves open takes a plan. So a long list is cut short, and what is cast to a text is not asked for.
+    Each ambiguous parameter costs a plan, so long lists are shortened, and parameters cast to text are skipped.
     """
     short, like = with_unlike_rows(sql)
     asked = _numbers(_CAST_TO_TEXT.sub("NULL", short))
@@ -273,9 +272,9 @@ def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
 
 
 def _inferred(connection: duck.Connection, sql: str, numbers: Sequence[int]) -> dict[int, str]:
-    """The types that the places of these parameters ask for, while the others are NULL.
+    """Infer the types of the parameters `numbers`, with all others replaced by NULL.
 
-    DuckDB tells none where it cannot tell all: then those of each half, so that one that is open costs few questions.
+    DuckDB reports all types or none. Bisecting on failure isolates an ambiguous parameter with few plans.
     """
     found = _bound_types(connection, _replaced(sql, lambda number: None if number in numbers else "NULL"))
     if found is not None or len(numbers) < 2:
@@ -285,9 +284,9 @@ def _inferred(connection: duck.Connection, sql: str, numbers: Sequence[int]) -> 
 
 
 def _of_arrays(connection: duck.Connection, sql: str) -> dict[int, str]:
-    """The types of those that are compared by ANY or ALL: arrays of what stands on the other side.
+    """Infer the array types of the parameters of ANY and ALL.
 
-    DuckDB does not tell them, but what it asks for where a single value is compared.
+    DuckDB does not report these, so they are derived from the equivalent scalar comparison.
     """
     if _WITH_ANY.search(sql) is None:
         return {}
@@ -312,7 +311,7 @@ def _of_arrays(connection: duck.Connection, sql: str) -> dict[int, str]:
 
 
 def _joined_to_bytes(connection: duck.Connection, sql: str) -> dict[int, str]:
-    """The parameters that `||` joins to bytes, with that type: DuckDB leaves them open, and makes a text of all."""
+    """Infer BLOB for parameters that `||` concatenates with bytes. DuckDB would convert both sides to text."""
     if "||" not in sql:
         return {}
     lexemes = significant(sql)
@@ -331,7 +330,7 @@ def _joined_to_bytes(connection: duck.Connection, sql: str) -> dict[int, str]:
 
 
 def _operands_of_bytes(part: Any, beside: set[str]) -> Iterator[int]:
-    """Those of the parameters `beside` that stand in a plan where a function makes bytes of them and of other bytes."""
+    """Yield the candidate parameters that a BLOB function in a plan combines with other bytes."""
     if isinstance(part, dict):
         if (
             part.get("expression_class") == "BOUND_FUNCTION"
@@ -346,7 +345,7 @@ def _operands_of_bytes(part: Any, beside: set[str]) -> Iterator[int]:
 
 
 def _is_made_of(part: dict[str, Any], parameters: set[str]) -> bool:
-    """Whether there is nothing but these parameters in an expression."""
+    """Return whether an expression consists only of these parameters."""
     inner = part.get("children") or ()
     return part.get("identifier") in parameters or (
         bool(inner) and all(_is_made_of(one, parameters) for one in inner)
@@ -354,7 +353,7 @@ def _is_made_of(part: dict[str, Any], parameters: set[str]) -> bool:
 
 
 def _bound_types(connection: duck.Connection, sql: str) -> dict[int, str] | None:
-    """The types of the parameters in DuckDB's plan; None if it cannot make one without their values."""
+    """Return the parameter types in DuckDB's plan, or None if it cannot plan without their values."""
     plan = _plan(connection, sql)
     if plan is None:
         return None
@@ -388,7 +387,7 @@ def _collect(part: Any, found: dict[int, str]) -> None:
 
 
 def type_text(told: dict[str, Any]) -> str | None:
-    """The name of a type that a serialized plan tells; None where it is open."""
+    """Return the name of a type in a serialized plan, or None if it is unresolved."""
     name, info = str(told["id"]), told.get("type_info") or {}
     if info.get("alias") == "JSON":
         return "JSON"
@@ -398,15 +397,15 @@ def type_text(told: dict[str, Any]) -> str | None:
         case "INTEGER_LITERAL":
             return "BIGINT"
         case "STRUCT" | "MAP":
-            return "JSON"  # As clients are told what such columns hold.
+            return "JSON"  # Clients see such columns as JSON, too.
         case "STRING_LITERAL" | "ENUM" | "UNION" | "VARIANT":
-            return "VARCHAR"  # Which DuckDB casts where it stands.
+            return "VARCHAR"  # DuckDB casts it implicitly.
         case "DECIMAL":
             return f"DECIMAL({info.get('width', 18)},{info.get('scale', 3)})"
         case "LIST" | "ARRAY":
             child = type_text(info["child_type"])
             if child == "JSON" and (info["child_type"].get("type_info") or {}).get("alias") != "JSON":
-                return child  # One document, as clients are told of such columns.
+                return child  # Clients see such a column as one JSON document, too.
             size = info.get("size", "") if name == "ARRAY" else ""
             return None if child is None else f"{child}[{size}]"
     return name
@@ -415,14 +414,15 @@ def type_text(told: dict[str, Any]) -> str | None:
 def _settled(
     connection: duck.Connection, sql: str, declared: Sequence[str | None], inferred: dict[int, str]
 ) -> tuple[tuple[str, ...], dict[int, str]]:
-    """The type of each parameter, and those that must be cast since the statement leaves them open."""
+    """Return the final type of each parameter, and the casts that the ambiguous ones need."""
     types = [one or inferred.get(number) for number, one in enumerate(declared, start=1)]
     cast = {number: one for number, one in enumerate(types, start=1) if one and number not in inferred}
     unknown = (
         [number for number in sorted(_numbers(sql)) if types[number - 1] is None] if None in types else []
     )
     texts = [_CANDIDATES[0] if number in unknown else one for number, one in enumerate(types, start=1)]
-    are_texts = len(unknown) > 1 and _binds(connection, sql, texts)  # One question for most statements.
+    # This one check resolves most statements.
+    are_texts = len(unknown) > 1 and _binds(connection, sql, texts)
     for number in unknown:
         found = _CANDIDATES[0] if are_texts else _first_fitting(connection, sql, types, number)
         types[number - 1] = cast[number] = found
@@ -430,7 +430,7 @@ def _settled(
 
 
 def _first_fitting(connection: duck.Connection, sql: str, types: Sequence[str | None], number: int) -> str:
-    """The first type with which the statement binds while others that are open are NULL; VARCHAR if none is."""
+    """Return the first candidate type that binds while other unresolved parameters are NULL, or else VARCHAR."""
     for candidate in _CANDIDATES:
         if _binds(connection, sql, [*types[: number - 1], candidate, *types[number:]]):
             return candidate
@@ -438,7 +438,7 @@ def _first_fitting(connection: duck.Connection, sql: str, types: Sequence[str | 
 
 
 def _binds(connection: duck.Connection, sql: str, types: Sequence[str | None]) -> bool:
-    """Whether DuckDB can plan the statement with NULLs of these types for its parameters."""
+    """Return whether DuckDB can plan the statement with NULLs of these types for its parameters."""
     with suppress(Error):
         duck.execute(connection, f"EXPLAIN {_with_nulls(sql, types)}")
         return True
@@ -446,12 +446,12 @@ def _binds(connection: duck.Connection, sql: str, types: Sequence[str | None]) -
 
 
 def with_nulls(sql: str) -> str:
-    """The text with NULL for each parameter."""
+    """Replace each parameter with NULL."""
     return _replaced(number_parameters(sql), lambda _: "NULL")
 
 
 def _with_nulls(sql: str, types: Sequence[str | None]) -> str:
-    """The text with a NULL of its type for each parameter."""
+    """Replace each parameter with a NULL of its type."""
     return _replaced(sql, lambda number: _null(types[number - 1]))
 
 
@@ -460,7 +460,7 @@ def _null(kind: str | None) -> str:
 
 
 def _replaced(sql: str, replacement: Callable[[int], str | None]) -> str:
-    """The text with parameters replaced; None leaves one alone."""
+    """Replace each parameter with `replacement(number)`, unless that is None."""
     return with_parameters_replaced(sql, lambda name: replacement(int(name)))
 
 

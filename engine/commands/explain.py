@@ -1,7 +1,7 @@
-"""EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE: plans, what running them cost, and shards, as rows.
+"""This module implements EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE.
 
-Promises: without ANALYZE nothing is run. With it a query is run and its rows are thrown away; a change is made, as
-PostgreSQL makes it.
+Without ANALYZE, nothing is run. With it, a query runs and its rows are discarded, and a write takes effect, as in
+PostgreSQL.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _WITHOUT_PLAN = DDL | {
 
 
 def explain(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """EXPLAIN: the plan as lines of text, or as one value in another format; with ANALYZE also what running it cost."""
+    """Run EXPLAIN [ANALYZE], and return the plan as lines of text or as one value in another format."""
     sql = statement.text
     parts = statement.explain
     executed = prepared_statements.unfolded(context, sql, parts.body_start, parameters)
@@ -79,7 +79,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
 
 
 def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
-    """DuckDB's own answer. It names shards, and shows what views and statistics say: not for everybody."""
+    """Return DuckDB's own EXPLAIN (SQL). It exposes shards, views and statistics, so it requires a superuser."""
     if not context.gateway.access.may_everything(context.client):
         raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
@@ -90,7 +90,7 @@ def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Resul
 def _explain_other(
     context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
 ) -> Result:
-    """A statement that has no plan of its own: what it is, and with ANALYZE how long it took."""
+    """Explain a statement that has no plan by reporting its verb and, with ANALYZE, its duration."""
     if statement.kind is StatementKind.CREATE_TABLE:
         create = statement.create_table
         if create.query is not None and not parts.analyze:
@@ -166,7 +166,7 @@ def _run_query(
             profile = partial(run_profiled, connection, parameters=parameters)
             result = run_narrowed(context, body, parameters, shard, profile) or profile(text)
     except (ProgrammingError, DataError, IntegrityError):
-        # As when it is run without EXPLAIN: DuckDB judges the user's own text.
+        # As without EXPLAIN, fall back to the user's own SQL and let DuckDB report any error.
         start = time.perf_counter()
         result = run_profiled(context.connections.gateway, body, parameters)
     return costs_of(plan, operators_in(result), planning_ms, (time.perf_counter() - start) * 1000)
@@ -251,7 +251,7 @@ def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> N
 
 
 def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
-    """A plan in the form that an EXPLAIN asks for."""
+    """Return a plan in the format that the EXPLAIN statement requests."""
     if parts.format == "text":
         tree = None if values["tier"] == "other" else values
         return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
@@ -264,14 +264,14 @@ def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
 
 
 def keyed_plan(key: str, plan: str) -> Result:
-    """A plan in a format that only DuckDB has, with DuckDB's columns."""
+    """Return a plan in a DuckDB-specific format, with DuckDB's result columns."""
     return Result(
         [Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[(key, plan)]
     )
 
 
 def explain_route(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """EXPLAIN ROUTE: one row for each shard of each table that the statement can touch."""
+    """Run EXPLAIN ROUTE, which returns one row for each table shard that the statement can touch."""
     executed = prepared_statements.unfolded(context, statement.text, statement.body_start, parameters)
     if executed is not None:
         return context.run(*executed)
@@ -307,8 +307,9 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
 
 
 def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
-    """The rows of `routes_result` for these groups of a distributed table."""
-    from ..admin.system_tables.grouped import groups_of, holds, places_of  # Late: few databases have groups.
+    """Return the `routes_result` rows for these groups of a distributed table."""
+    # Imported lazily: few databases have groups.
+    from ..admin.system_tables.grouped import groups_of, holds, places_of
 
     one, places = gateway.catalog.grouped[route.table.key], places_of(gateway)
     groups = ((shard, groups_of(one)[shard]) for shard in shards)
@@ -319,14 +320,14 @@ def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> 
 
 
 def routes_result(rows: Sequence[Row]) -> Result:
-    """The shards that a statement can touch: a table, the number of one, what it holds, where it is, and why."""
+    """Build the result of EXPLAIN ROUTE from (table, shard, contents, node, reason) rows."""
     kinds = {"table": _TEXT, "shard": "INTEGER", "holds": _TEXT, "node": _TEXT, "reason": _TEXT}
     columns = [Column(name, kind) for name, kind in kinds.items()]
     return Result(columns, "EXPLAIN", rows=rows, rowcount=len(rows))
 
 
 def check_binds(context: Context, body: str, offset: int, parameters: Parameters) -> None:
-    """Let DuckDB say what is wrong with a query at this offset of the statement, if anything is."""
+    """Raise DuckDB's error if the query `body`, found at `offset` in the statement, does not bind."""
     fill_system_tables(context.gateway, body)
     with part_of_statement(offset), numbered_from(body):
         check(context.connections.gateway, Composed(((number_parameters(body), 0),)), parameters)

@@ -1,6 +1,6 @@
-"""What table options have the primary do by itself: delete expired rows, and refresh or compact materialized views.
+"""This module runs the primary's background jobs: TTL deletes, and refreshes and compactions of materialized views.
 
-Promises: a job runs ordinary statements, and only for committed options. A TTL or a refresh has the privileges of its
+A job runs ordinary statements, and only for committed table options. A TTL or a refresh has the privileges of its
 table's owner. A job keeps no state, so the next primary simply begins again. Jobs take turns in one thread, and an
 error ends only one run.
 """
@@ -35,26 +35,26 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.jobs")
 
 BATCH_ROWS = 20_000
-"""Of a DELETE, which keeps the table's other writers waiting."""
+"""A TTL deletes this many rows per batch, since a DELETE blocks the table's other writers."""
 _MOST_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
 """While a TTL is behind, each quick batch doubles the next, because finding the oldest rows dominates the cost."""
 _REST = 3
-"""After a batch, a TTL job rests so many times as long as the batch took."""
+"""After a batch, a TTL job sleeps for this multiple of the batch's duration."""
 _TTL_SHARE = 0.1
 _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
-"""Rows are looked at every tenth of their TTL, within these bounds. No job waits longer for its first run."""
+"""Expiry is checked every tenth of the TTL, within these bounds. No job waits longer for its first run."""
 _COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
-"""Between two compactions of a view, and between two looks at one without deltas."""
+"""These are the intervals between compactions of a view, and between checks of a view without deltas."""
 _COMPACTION_REST = 9
-"""As `_REST`, for all compactions together. Unmerged deltas cost a reader little."""
+"""This is like `_REST`, but for all compactions together. Unmerged deltas cost a reader little."""
 
 _Key = tuple[str, str]
 _CLEANUP = ("", ""), TableOptions()
-"""The job that drops what incremental views have left."""
+"""This job drops the obsolete tables of incremental views."""
 
 
 class Jobs:
-    """Those of one database. Safe for threads."""
+    """This thread-safe scheduler runs the jobs of one database."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -70,14 +70,14 @@ class Jobs:
         close_at_exit(self)
 
     def wake(self) -> None:
-        """Look at the options again, if this is the primary. Raises errors.Error."""
+        """Reread the table options and start the thread if needed, if this is the primary. Raises errors.Error."""
         with self._lock:
             self._changed.set()
             if self._thread is None and self._is_wanted():
                 self._thread = start_thread(self._run, name="duckraft-jobs", daemon=True)
 
     def close(self) -> None:
-        """End the thread. What it has not committed is rolled back."""
+        """Stop the thread, rolling back its uncommitted work."""
         with self._lock:
             self._is_closed, thread = True, self._thread
             self._changed.set()
@@ -137,7 +137,7 @@ class Jobs:
         }
 
     def _run_once(self, key: _Key, options: TableOptions) -> float:
-        """How long the job may wait afterwards."""
+        """Run a job once, and return the seconds until its next run."""
         began_at, began_s = time.time(), time.monotonic()
         status, wait_s = self._statuses.get(key, JobStatus()), _period_s(options)
         is_compaction = options.is_incremental or not options.settings
@@ -169,7 +169,7 @@ class Jobs:
         return max(wait_s, _REST * took_s)
 
     def _change(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
-        """Run a TTL or a refresh; its rows, or None if the table is gone."""
+        """Run a TTL or a refresh, and return its row count, or None if the table or its options have changed."""
         gateway = self._gateway
         table = gateway.catalog.listed_table(*key)
         if table is None or gateway.open_session is None:
@@ -195,7 +195,7 @@ class Jobs:
         return rows
 
     def _record(self, key: _Key, before: TableOptions, after: TableOptions) -> None:
-        """Save a new time zone of a TTL, unless DDL is in the way. No plan depends on it."""
+        """Save a TTL's new time zone, unless DDL is in progress. No plan depends on it."""
         gateway = self._gateway
         with gateway.write_lock:
             catalog = gateway.catalog
@@ -203,8 +203,12 @@ class Jobs:
                 gateway.catalogs.publish(replace(catalog, options={**catalog.options, key: after}))
 
     def _maintain(self, key: _Key, options: TableOptions) -> int | None:
-        """Compact an incremental view, or clean up; the deltas that it has removed, or None if it is put off."""
-        from ..executor.incremental_views import maintenance  # Late: few databases have such views.
+        """Compact an incremental view and return the number of removed deltas.
+
+        Return None if postponed or cleaning up.
+        """
+        # Imported lazily: few databases have such views.
+        from ..executor.incremental_views import maintenance
 
         gateway, catalog = self._gateway, self._gateway.catalog
         if catalog.uncommitted is not None or catalog.standby is not None or gateway.open_session is None:

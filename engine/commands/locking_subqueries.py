@@ -1,11 +1,10 @@
-"""FOR UPDATE and FOR SHARE in a subquery or a WITH clause, as job queues use them.
+"""This module implements FOR UPDATE and FOR SHARE in a subquery or a WITH clause, as job queues use them.
 
     UPDATE jobs SET … WHERE id = (SELECT id FROM jobs … LIMIT 1 FOR UPDATE SKIP LOCKED)
 
-The subquery runs first, as a statement of its own in the same transaction, and its rows take its place as constants.
-Promises: where a WHERE clause compares a column with these rows, it gets their values as a plain condition. So a write
-locks only those keys, and workers neither wait for each other nor deadlock.
-Leaves to others: privileges, routing and locks, which each of the statements gets like any other.
+The subquery runs first, as a separate statement in the same transaction, and is replaced by its rows as constants. A
+WHERE clause that compares a column with these rows gets their values as a plain condition. So a write locks only those
+keys, and workers neither wait for each other nor deadlock. Both statements are authorized, routed and locked as usual.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ from .transactions import own_transaction
 
 _KINDS = ROW_WRITES | {StatementKind.ROW_LOCKS}
 _INEXACT = re.compile(r"INTERVAL|_NS\b|^(?:STRUCT|MAP|UNION|VARIANT|GEOMETRY)")
-"""Types whose values change on their way through Python."""
+"""Values of these types do not survive a round trip through Python."""
 _INFINITE = (datetime.date.min, datetime.date.max)
 _BEFORE_CONDITION = ("WHERE", "ON", "AND", "OR")
 _AFTER_CONDITION = ("AND", "OR", "RETURNING", "ORDER", "LIMIT", "GROUP", "WHERE", "WHEN", ")", ";", "")
@@ -44,13 +43,13 @@ _Edit = tuple[int, int, str]
 
 
 def has_locking_subquery(statement: Statement) -> bool:
-    """Whether `run_locking_subquery` takes a statement."""
+    """Return whether a statement needs `run_locking_subquery`."""
     text = statement.written
     return ")" in text and statement.kind in _KINDS and locking_subquery(statement.reader) is not None
 
 
 def run_locking_subquery(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run the first such subquery, and then the statement with its rows. Raises errors.Error."""
+    """Run the first locking subquery, and then the statement with its rows. Raises errors.Error."""
     reader = statement.numbered.reader
     check_parameters(reader.text, parameters)
     opening, closing = locking_subquery(reader) or (0, 0)
@@ -75,13 +74,13 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
 
 @dataclass(frozen=True, slots=True)
 class _Rows:
-    """Those that the subquery has locked."""
+    """These are the rows that the subquery has locked."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]
 
     def query(self) -> str:
-        """A query that gives them."""
+        """Return a query that produces these rows from constants."""
         casts = (
             f"CAST(c{at} AS {one.type}) AS {quote_identifier(one.name)}"
             for at, one in enumerate(self.columns)
@@ -94,7 +93,7 @@ class _Rows:
         return f"SELECT {', '.join(casts)} FROM {values}{'' if self.rows else ' WHERE false'}"
 
     def among(self, name: str) -> str | None:
-        """`IN (…)` with the values of a column, or of the only one for `*`; None if there is no such column."""
+        """Return `IN (…)` with a column's values, or None if there is no such column. `*` means the only column."""
         names = [column.name.lower() for column in self.columns]
         if name == "*" and len(names) == 1:
             name = names[0]
@@ -117,7 +116,7 @@ def _literal(value: object, column: Column) -> str:
 
 
 def _common_before(reader: Reader, opening: int) -> str:
-    """The queries of the statement's WITH clause that a subquery can read."""
+    """Return the statement's CTEs that the subquery at `opening` can read."""
     for at in range(1, opening):
         is_inner = reader.word(at) == "WITH" and reader.symbol(at - 1) == "("
         if is_inner and opening < (reader.closing(at - 1) or 0):
@@ -165,7 +164,7 @@ def _edits(reader: Reader, opening: int, closing: int, rows: _Rows) -> Iterator[
 
 
 def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, column: str) -> _Edit | None:
-    """A list of values in place of `= (…)`, `IN (…)` or `= ANY (ARRAY(…))` after a column in a WHERE clause."""
+    """Return an edit that turns `= (…)`, `IN (…)` or `= ANY (ARRAY(…))` in a WHERE clause into a value list, if any."""
     if (reader.word(opening - 1), reader.symbol(opening - 2), reader.symbol(closing + 1)) == (
         "ARRAY",
         "(",
@@ -184,7 +183,7 @@ def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, colum
 
 
 def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
-    """One more condition for the column that `locked.key`, at this index, is equated with."""
+    """Yield an extra IN condition for the column that is equated with `locked.key` at index `at`."""
     if reader.symbol(at - 1) == "=":
         first, last = _column_start(reader, at - 1), at + 3
         other = reader.piece(first, at - 1)
@@ -200,7 +199,7 @@ def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
 
 
 def _column_start(reader: Reader, end: int) -> int:
-    """The index at which the qualified name begins that ends before `end`."""
+    """Return the start index of the qualified name that ends before `end`."""
     start = end - 1
     while reader.symbol(start - 1) == ".":
         start -= 2
@@ -208,7 +207,7 @@ def _column_start(reader: Reader, end: int) -> int:
 
 
 def _is_condition(reader: Reader, first: int, last: int) -> bool:
-    """Whether a comparison of a column is a condition of WHERE or ON, for which NULL is as good as false."""
+    """Return whether a column comparison is a condition of WHERE or ON, where NULL is equivalent to false."""
     after = reader.word(last) or reader.symbol(last)
     if reader.lexemes[first].kind not in (Kind.WORD, Kind.QUOTED) or after not in _AFTER_CONDITION:
         return False
@@ -224,7 +223,7 @@ def _is_condition(reader: Reader, first: int, last: int) -> bool:
                 "RETURNING",
             ):
                 return reader.word(first) in ("WHERE", "ON")
-        first -= 1  # The parenthesis around it, which must be a condition as well.
+        first -= 1  # The enclosing parentheses must be a condition as well.
         closing = (reader.closing(first) or reader.end) + 1
         if (
             reader.symbol(first) != "("
@@ -235,7 +234,7 @@ def _is_condition(reader: Reader, first: int, last: int) -> bool:
 
 
 def _relation_name(reader: Reader, opening: int, closing: int) -> str:
-    """The name that WITH or an alias gives the subquery, if nothing else in the statement is given it; else empty."""
+    """Return the subquery's CTE name or alias, or "" if it has none or the name is ambiguous."""
     at = opening - 1
     while reader.word(at) in ("AS", "NOT", "MATERIALIZED"):
         at -= 1

@@ -1,9 +1,9 @@
-"""LOCK and UNLOCK RESOURCE, LOCK TABLE, and `SELECT pg_advisory_lock(…)`.
+"""This module implements LOCK and UNLOCK RESOURCE, LOCK TABLE, and `SELECT pg_advisory_lock(…)`.
 
 An advisory lock is a name or a number that programs agree on; it locks no data. It belongs to the session until it is
-unlocked or the session ends, or to the transaction (`pg_advisory_xact_lock`) until that ends. One with a time to live
-belongs to the role that took it; a session remembers the tokens that it got. LOCK TABLE locks the rows of a table on
-all its shards for the transaction, by the locks that changes of rows take.
+unlocked or the session ends, or to the transaction (`pg_advisory_xact_lock`) until that ends. A lock with a TTL belongs
+to the role that took it, and a session remembers the tokens that it got. LOCK TABLE locks a table on all its shards for
+the transaction, using the same locks as DML.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from ..transactions.locks import Mode, Resource
 from ..types import Column, Parameters, quote_string
 
 TOKEN = Column("token", "BIGINT")
-"""What LOCK RESOURCE tells of a lock with a time to live."""
+"""LOCK RESOURCE returns this column for a lock with a TTL."""
 
 _MODES = {
     TableMode.ACCESS_SHARE: Mode.INTENTION_SHARED,
@@ -41,11 +41,11 @@ _MODES = {
     TableMode.EXCLUSIVE: Mode.EXCLUSIVE,
     TableMode.ACCESS_EXCLUSIVE: Mode.EXCLUSIVE,
 }
-"""For each mode the weakest of ours that keeps out whatever PostgreSQL's keeps out of the changes of rows."""
+"""This maps each PostgreSQL lock mode to the weakest internal mode that blocks the same writes."""
 
 
 def lock(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """LOCK RESOURCE, UNLOCK RESOURCE, LOCK TABLE. Raises errors.Error."""
+    """Run LOCK RESOURCE, UNLOCK RESOURCE or LOCK TABLE. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("lock statements take no parameters", sqlstate="42P02")
     asked = statement.lock
@@ -65,7 +65,7 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 
 def with_token(context: Context, sql: str) -> str:
-    """A LOCK or UNLOCK with the token that the session remembers for the resource, for another node."""
+    """Add the session's remembered token to a LOCK or UNLOCK that is forwarded to another node."""
     statement = parse_lock(sql)
     if isinstance(statement, LockTable) or statement.token is not None:
         return sql
@@ -84,7 +84,7 @@ def with_token(context: Context, sql: str) -> str:
 
 
 def advisory(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """`SELECT pg_advisory_lock(42)` and its like. Raises errors.Error."""
+    """Run `SELECT pg_advisory_lock(42)` or a related function. Raises errors.Error."""
     call = statement.numbered.advisory
     if call is None:
         return queries.run_query(context, statement, parameters)
@@ -94,14 +94,14 @@ def advisory(context: Context, statement: Statement, parameters: Parameters) -> 
     with composed.numbered_from(statement.text):
         key = _key(context, call, parameters)
     if None in key:
-        return _answer(call, None)  # As all functions of NULL.
+        return _answer(call, None)  # A NULL argument gives NULL, as for any function.
     return _answer(call, _ask(context, call, ("advisory", *key)))
 
 
 def lose(context: Context) -> None:
-    """This node is not the primary, or no more: others may have by now what the session has locked or waits for here.
+    """Release the session's local locks and cancel its lock waits, because this node is not the primary.
 
-    It is told so with its next statement. Any thread may call this.
+    Other sessions may hold these locks by now. The session's next statement reports the loss. Any thread may call this.
     """
     transactions = context.connections.transactions
     locks = transactions.shared.locks
@@ -112,7 +112,7 @@ def lose(context: Context) -> None:
 
 
 def _lock_resource(context: Context, statement: LockResource) -> int | None:
-    """The token of a lock with a time to live."""
+    """Lock a resource, and return the token if the lock has a TTL."""
     from ..admin.coordination import LockMode, ResourceLocks
 
     transactions = context.connections.transactions
@@ -154,7 +154,7 @@ def _lock_for_ddl(context: Context, scope: DdlScope) -> None:
 
 
 def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
-    from ..gateway.participants.lookup import participant_of  # Late: it needs the planner.
+    from ..gateway.participants.lookup import participant_of  # Imported lazily: it needs the planner.
 
     transactions = context.connections.transactions
     transaction = transactions.explicit
@@ -178,13 +178,13 @@ def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
 
 
 def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[int | None, ...]:
-    """The values of a call's arguments: one BIGINT, or two INTEGERs. The two kinds never mean the same lock."""
+    """Evaluate a call's arguments: one BIGINT or two INTEGERs. The two forms never identify the same lock."""
     kind = "BIGINT" if len(call.arguments) == 1 else "INTEGER"
     pieces: list[tuple[str, int | None]] = [("SELECT ", None)]
     for argument in call.arguments:
         pieces += _cast(argument, kind)
     pieces[-1] = (f" AS {kind})", None)
-    context.gateway.transactions.show()  # They may come from a query, which runs here as it is.
+    context.gateway.transactions.show()  # An argument may be a subquery, which runs here unchanged.
     connection = composed.execute(context.connections.gateway, Composed(tuple(pieces)), parameters)
     return tuple(duck.guarded(connection.fetchall)[0])
 
@@ -194,7 +194,7 @@ def _cast(argument: Piece, kind: str) -> list[tuple[str, int | None]]:
 
 
 def _ask(context: Context, call: AdvisoryCall, resource: Resource) -> bool | str:
-    """Do what a call asks for; what it answers."""
+    """Take or release an advisory lock, and return the function's result."""
     transactions = context.connections.transactions
     locks = transactions.shared.locks
     mode = Mode.SHARED if call.shared else Mode.EXCLUSIVE

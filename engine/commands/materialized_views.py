@@ -1,8 +1,8 @@
-"""Materialized views. One is a table whose options have a query, so it is stored, sharded and backed up as any other.
+"""This module implements materialized views, as tables whose options contain a query.
 
-Each statement here runs ordinary ones in one transaction, which find their own way to the primary and the groups. A
-refresh deletes and inserts rows, so readers keep their snapshots and never wait for it.
-An incremental one is a view with an option instead (`executor/incremental_views/`).
+They are therefore stored, sharded and backed up like any table. Each statement here runs ordinary statements in one
+transaction, which are routed as usual. A refresh deletes and inserts rows, so readers keep their snapshots and never
+wait for it. An incremental view is instead a view with an option (`executor/incremental_views/`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from .ddl.table_options import check_is_query
 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """A statement whose kind is MATERIALIZED. Raises errors.Error."""
+    """Run a statement whose kind is MATERIALIZED. Raises errors.Error."""
     parsed = statement.materialized_view
     if parameters:
         raise NotSupportedError("materialized views may not be defined using bound parameters")
@@ -56,7 +56,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
 
 def _pass_on(context: Context, parsed: ViewStatement) -> None:
-    """ALTER, DROP or COMMENT."""
+    """Run ALTER, DROP or COMMENT on the underlying table or view."""
     found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
     views = [name for name in found if _incremental(context, name)]
     tables = [_find(context, name) for name in found if name not in views]
@@ -74,7 +74,8 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
 
 def _drop_incremental(context: Context, key: Key, sql: str) -> None:
     """Run the DROP VIEW of an incremental view, and drop its rollup tables with it."""
-    from ..executor.incremental_views.rollups import rollup_tables  # Late: few databases have such views.
+    # Imported lazily: few databases have such views.
+    from ..executor.incremental_views.rollups import rollup_tables
 
     tables = rollup_tables(context.gateway, key)
     with as_one(context) if tables else nullcontext():
@@ -109,7 +110,7 @@ def _create(context: Context, parsed: ViewStatement) -> None:
 def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
     gateway, sql = context.gateway, parsed.view_sql
     if (schema := gateway.schema_and_name(parsed.names[0])[0]).lower() != "main":
-        # A view looks in its own schema first. Written out, its names cannot come to mean other tables.
+        # A view searches its own schema first. Qualified names cannot later resolve to other tables.
         own = {
             name
             for kind, place, name in gateway.catalog.objects()
@@ -136,7 +137,8 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
 
 
 def _keep_expired(context: Context, view: Definition) -> None:
-    from ..executor.incremental_views.rollups import statements_to_keep_expired  # Late: few views do.
+    # Imported lazily: few views keep expired rows.
+    from ..executor.incremental_views.rollups import statements_to_keep_expired
 
     catch_up(context)
     with at_position(None):
@@ -147,7 +149,7 @@ def _keep_expired(context: Context, view: Definition) -> None:
 
 
 def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
-    """Do now what the job of an incremental view would. A transaction leaves that to the job."""
+    """Run an incremental view's maintenance now. Inside a transaction, leave it to the background job."""
     gateway = context.gateway
     check_owns(context, key)
     if permission.may_have_policies(context):
@@ -157,7 +159,8 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     if not is_at_primary:
         context.run(f"REFRESH INCREMENTAL MATERIALIZED VIEW {'.'.join(map(quote_identifier, key))}").close()
         return
-    from ..executor.incremental_views.maintenance import maintain  # Late: few databases have such views.
+    # Imported lazily: few databases have such views.
+    from ..executor.incremental_views.maintenance import maintain
 
     with context.connections.transactions.changing("REFRESH MATERIALIZED VIEW") as transaction:
         transaction.is_counted = False
@@ -172,7 +175,8 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
 
 def _check_reads_all_rows(context: Context, key: Key) -> None:
     """Refuse to maintain a view over hidden rows, whose values an error could quote."""
-    from ..executor.row_security.inspector import Inspector, table_sql  # Late: few databases have policies.
+    # Imported lazily: few databases have policies.
+    from ..executor.row_security.inspector import Inspector, table_sql
     from ..executor.row_security.rewriter import unsupported
 
     view, inspector = (RELATION, *key), Inspector(context, context.client.current_user.lower())
@@ -184,7 +188,7 @@ def _check_reads_all_rows(context: Context, key: Key) -> None:
 
 
 def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
-    """The key of the incremental view that a name means."""
+    """Return the key of the incremental view `name`, or None if it is not one."""
     schema, last = context.gateway.schema_and_name(name)
     key = schema.lower(), last.lower()
     return key if context.gateway.catalog.options.get(key, TableOptions()).is_incremental else None
@@ -201,7 +205,7 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
         permission.check(context, Statement(insert))
     finally:
         context.client = caller
-    if options.is_populated != has_data:  # First: DDL after a write would have to copy the table.
+    if options.is_populated != has_data:  # Do this first: DDL after a write would have to copy the table.
         context.run(f"ALTER TABLE {target} SET (populated = {has_data})").close()
     access = context.gateway.catalog.access
     owner = access.reader_of((RELATION, *table.key), "") if access.row_security else ""

@@ -25,7 +25,7 @@ from .explain import discard_rows, routes_result, told
 def explain_secured(
     context: Context, explain: Statement, secured: Secured, run: Callable[[], Result]
 ) -> Result:
-    """Explain a rewritten statement. run: executes it, for ANALYZE. Raises errors.Error."""
+    """Explain a rewritten statement. `run` executes it, for ANALYZE. Raises errors.Error."""
     context.connections.transactions.check_usable()
     sql = secured.statement.text.strip()
     analysis = analyse(without_row_locks(sql), context.gateway.placed)

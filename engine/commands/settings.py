@@ -1,4 +1,4 @@
-"""SET, RESET, USE, PRAGMA, INSTALL, LOAD and SHOW of a setting: which are the session's, which DuckDB's."""
+"""This module runs SET, RESET, USE, PRAGMA, INSTALL, LOAD and SHOW, for duckraft's settings and for DuckDB's."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from ..types import Column, Parameters
 
 
 def setting(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """SET, RESET, USE, PRAGMA, INSTALL, LOAD."""
+    """Run SET, RESET, USE, PRAGMA, INSTALL or LOAD."""
     sql = statement.text
     if parameters is not None:
         raise ProgrammingError("configuration statements take no parameters", sqlstate="42P02")
@@ -41,7 +41,7 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     if (parsed.verb, parsed.name) == ("PRAGMA", "force_checkpoint"):
         context.gateway.transactions.checkpoint()
         return Result((), "PRAGMA")
-    from .files.export_database import pragma  # Late: it takes COPY apart, which the program starts without.
+    from .files.export_database import pragma  # Imported lazily: startup does not need the COPY parser.
 
     moved = pragma(context, parsed)
     if moved is not None:
@@ -57,8 +57,7 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
 
 
 def _is_kept(context: Context, parsed: Configuration) -> bool:
-    """Run it if it is about a setting of our own, or one that we keep for DuckDB: whether it is. Raises
-    errors.Error."""
+    """Apply a setting that duckraft owns or emulates, and return whether it was one. Raises errors.Error."""
     name = parsed.name
     if parsed.scope == "VARIABLE" and "." in name:
         context.security.check_unlocked(name)
@@ -87,9 +86,10 @@ def _is_kept(context: Context, parsed: Configuration) -> bool:
 
 
 def shown(context: Context, statement: Statement) -> Result | None:
-    """`SHOW name` of a setting of our own, or of transactions; None for every other statement."""
+    """Answer `SHOW name` for a duckraft or transaction setting, or return None for any other statement."""
     words = [word.lower() for word in statement.operands] if statement.verb == "SHOW" else []
-    if len(words) == 1 and words[0] in READABLE and words[0] != "archive":  # That is a list, too.
+    # SHOW ARCHIVE lists a system table instead.
+    if len(words) == 1 and words[0] in READABLE and words[0] != "archive":
         one = READABLE[words[0]]
         values = context.gateway.own_settings if one.is_global else context.own_settings
         return _row(one.name, values.get(one.name, one.default))
@@ -100,7 +100,7 @@ def shown(context: Context, statement: Statement) -> Result | None:
 
 
 def _shown_of_transactions(context: Context, words: list[str]) -> Result | None:
-    """`SHOW transaction_isolation` and the like: of the open transaction, else of the next."""
+    """Answer `SHOW transaction_isolation` and the like for the open transaction, or else for the next one."""
     transaction = context.connections.transactions.explicit
     if words in (["transaction_isolation"], ["transaction", "isolation", "level"]):
         level = context.default_isolation if transaction is None else transaction.isolation
@@ -116,7 +116,7 @@ def _shown_of_transactions(context: Context, words: list[str]) -> Result | None:
 
 
 def on_or_off(value: bool) -> str:
-    """A Boolean setting as text."""
+    """Format a Boolean setting as text."""
     return "on" if value else "off"
 
 
@@ -154,7 +154,7 @@ def keep_initial(context: Context, name: str, value: str) -> bool:
 
 
 def keep(context: Context, name: str, value: str) -> None:
-    """Give a setting of our own a value that was checked."""
+    """Assign an already validated value to a duckraft setting."""
     _apply(context, name, value)
     if SESSION_SETTINGS[name].is_global:
         context.gateway.keep_setting(name, value)
@@ -171,7 +171,7 @@ def _seconds(name: str, value: str) -> float | None:
 
 
 def _set_result_cache_size(context: Context, value: str) -> None:
-    from ..gateway.results.cache import ResultCache  # Late: it is off in most programs.
+    from ..gateway.results.cache import ResultCache  # Imported lazily: most programs leave the cache off.
 
     gateway = context.gateway
     with gateway.system_lock:

@@ -1,8 +1,7 @@
-"""BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD, and what is prepared by name.
+"""This module runs BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD and two-phase commands.
 
-Leaves to others: how a statement is written (`parser/transaction.py`), what a transaction sees and how it ends
-(`gateway/connections/transactions.py` and `gateway/connections/preparing.py`), that a transaction in which a statement
-has failed takes nothing but its end (`dispatch/execution.py`).
+`parser/transaction.py` parses them. `gateway/connections/transactions.py` and `gateway/connections/preparing.py`
+implement the transactions, and `dispatch/execution.py` rejects statements in a failed transaction.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 
 
 def transact(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """A statement whose kind is TRANSACTION. Raises errors.Error."""
+    """Run a statement whose kind is TRANSACTION. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("transaction control statements take no parameters", sqlstate="42P02")
     command = statement.control
@@ -80,7 +79,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
 
 
 def try_begin(context: Context, statement: Statement) -> Result | None:
-    """Run a valid BEGIN, unless it would fail or wait for a lull."""
+    """Run a valid BEGIN, or return None if it would fail or wait because the database is quiescing."""
     transactions, command = context.connections.transactions, statement.control
     can_begin = transactions.current is None and not transactions.shared.lulls
     return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
@@ -115,9 +114,9 @@ _NOT_UNDONE = Notice(
 
 
 def _end(context: Context, chain: bool, verb: str) -> Result:
-    """COMMIT or ROLLBACK. A COMMIT of a transaction that has failed is a ROLLBACK, and says so.
+    """Run COMMIT or ROLLBACK. Committing a failed transaction rolls it back, with a warning.
 
-    Where it was ended from outside, nobody has seen an error yet perhaps: COMMIT raises it.
+    If the transaction was aborted externally, the client may not have seen the error yet, so COMMIT raises it.
     """
     transactions = context.connections.transactions
     transaction = _open_transaction(context, verb)
@@ -128,7 +127,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
         tag = verb
     else:
         tag = "COMMIT" if transactions.commit() else "ROLLBACK"
-        if tag == "ROLLBACK":  # Few programs look at it.
+        if tag == "ROLLBACK":  # Few programs check the command tag.
             context.notices.append(_NOT_COMMITTED)
     if (
         tag == "ROLLBACK"
@@ -142,7 +141,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
 
 
 def prepare(context: Context, name: str) -> Task[Result]:
-    """PREPARE TRANSACTION. One that has failed is rolled back, as by COMMIT."""
+    """Run PREPARE TRANSACTION. A failed transaction is rolled back, as by COMMIT."""
     transactions, verb = context.connections.transactions, "PREPARE TRANSACTION"
     transaction = _open_transaction(context, verb)
     if transaction.failure is not None:
@@ -159,11 +158,11 @@ def prepare(context: Context, name: str) -> Task[Result]:
 
 
 def _expect_prepared(gateway: Gateway) -> Task[None]:
-    """Say in the catalog, once, that the shards may have prepared transactions. Raises errors.Error."""
+    """Record in the catalog, once, that the shards may have prepared transactions. Raises errors.Error."""
     if not gateway.catalog.prepares:
         yield BLOCKING
         with gateway.write_lock:
-            gateway.shard_files.ensure([])  # The reference shard takes those that have changed nothing.
+            gateway.shard_files.ensure([])  # The reference shard stores prepared transactions without writes.
             gateway.catalogs.publish(replace(gateway.catalog, prepares=True))
 
 
@@ -188,7 +187,7 @@ def end_prepared(context: Context, name: str, *, commits: bool) -> Task[Result]:
 
 
 def may_end(context: Context, owner: Owner | None) -> bool:
-    """Whether the session may end a prepared transaction of this owner; for None, of any."""
+    """Return whether the session may end a prepared transaction of `owner`, or of any owner if that is None."""
     client = context.client
     return owner == Owner(client.user, client.identity) or (context.gateway.access.may_everything(client))
 
@@ -216,7 +215,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
 
 
 def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
-    """Going back takes new snapshots at REPEATABLE READ, and temporary rows go with the old."""
+    """Reject a savepoint if ROLLBACK TO would lose temporary rows, as it replaces REPEATABLE READ snapshots."""
     if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries:
         raise NotSupportedError(
             "savepoints are not supported at REPEATABLE READ when temporary tables exist",
@@ -225,7 +224,7 @@ def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
 
 
 def _set_transaction(context: Context, modes: Modes) -> Result:
-    """SET TRANSACTION: only before the transaction has looked at anything, but for READ ONLY."""
+    """Run SET TRANSACTION, which must precede the first query unless it only sets READ ONLY."""
     transaction = _open_transaction(context, "SET TRANSACTION")
     weaker = modes.isolation not in (None, transaction.isolation) or modes.read_only is False
     if weaker and context.connections.transactions.has_looked:
@@ -250,7 +249,7 @@ def _set_session(context: Context, modes: Modes) -> Result:
 
 
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
-    """SET CONSTRAINTS, which outside of a transaction has nothing to be about."""
+    """Run SET CONSTRAINTS, which has no effect outside a transaction."""
     keys = (key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys)
     known = {key.name.lower(): key for key in sorted(keys, key=lambda key: key.deferrable)}
     for name in names:
@@ -297,9 +296,9 @@ def release_commits(context: Context) -> Result:
 
 
 def _hold_commits(context: Context, duration_s: float) -> Result:
-    """HOLD COMMITS: begin a transaction that sees the database as it stays until the hold ends.
+    """Run HOLD COMMITS: pause commits, and begin a transaction on a snapshot taken during the pause.
 
-    It tells which transactions are prepared: they may end at any time. Raises errors.Error.
+    The result lists the prepared transactions, which may end at any time. Raises errors.Error.
     """
     transactions, held = context.connections.transactions, context.held_commits
     holds = transactions.shared.holds
@@ -326,16 +325,16 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
     is_for_fragments = Hint.PLANNED in context.request.hints
     is_over_views = Hint.OVER_VIEWS in context.request.hints
     if context.client.node and not is_over_views and transactions.shared.is_held_up():
-        # It must not wait here, since it may be holding other groups, too.
+        # The coordinator must not wait here, since it may have paused other groups, too.
         raise OperationalError(
             "cannot take a snapshot until a checkpoint has ended", sqlstate="55006", retryable=True
         ).because(Reason.CHECKPOINTING)
-    # Before it looks: one that ends now is in both rather than in none.
+    # List them before the snapshot, so that one that commits now appears in both rather than in neither.
     names = transactions.shared.prepared.unresolved
     begun = transactions.begin(
         Isolation.REPEATABLE_READ, read_only=transactions.default_read_only, waits=False
     )
-    begun.left_out = frozenset()  # This is its moment, whatever groups there are.
+    begun.left_out = frozenset()  # This is the transaction's snapshot, regardless of any groups.
     if is_over_views:
         transactions.snapshots.hold_for_views(begun)
     elif is_for_fragments:
@@ -346,7 +345,7 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
 
 
 def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> Result:
-    """HOLD SNAPSHOT: have the queries of the open transaction see what is committed now. Raises errors.Error."""
+    """Run HOLD SNAPSHOT, which pins the open transaction's queries to the current commits. Raises errors.Error."""
     transactions, verb = context.connections.transactions, "HOLD SNAPSHOT"
     transaction = _open_transaction(context, verb)
     transactions.check_usable()
@@ -354,7 +353,8 @@ def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> 
         transactions.snapshots.let_go()
     elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
         raise snapshot_under_locks()
-    elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
+    elif transaction.isolation is not Isolation.SERIALIZABLE:
+        # SERIALIZABLE protects its reads with locks instead.
         transactions.lock_tables(reads=True)
         transactions.write_sets.spill()
         transactions.snapshots.hold_now(transaction, is_gateway_only=is_for_fragments)
@@ -362,7 +362,7 @@ def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> 
 
 
 def snapshot_under_locks() -> ProgrammingError:
-    """The error for a HOLD SNAPSHOT that would move the snapshot on which locks were taken."""
+    """Return the error for a HOLD SNAPSHOT that would replace the snapshot on which locks were taken."""
     return ProgrammingError(
         "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that holds locks",
         sqlstate="25001",

@@ -1,4 +1,4 @@
-"""TRUNCATE, whose RESTART IDENTITY has the sequences begin anew from which the tables draw."""
+"""This module runs TRUNCATE, and restarts the tables' sequences for RESTART IDENTITY."""
 
 from __future__ import annotations
 
@@ -18,21 +18,22 @@ from .ddl.definitions import changing_definitions
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run it. In a transaction the sequences begin anew for its next statement, and ROLLBACK undoes that."""
+    """Run TRUNCATE. In a transaction, the next statement sees the restarted sequences, and ROLLBACK undoes that."""
     if not statement.restarts_identity:
         return changes.change(context, statement, parameters)
-    from ..executor.dml.dml import truncated_tables  # Late: it needs the planner.
+    from ..executor.dml.dml import truncated_tables  # Imported lazily: it needs the planner.
 
     gateway = context.gateway
     tables = truncated_tables(gateway, statement)
     if context.connections.transactions.explicit is None:
         result = changes.change(context, statement, parameters)
-        with gateway.write_lock, suppress(Error):  # One that cannot begin anew now goes on, which is a gap.
+        # A sequence that cannot be restarted continues, which only leaves a gap.
+        with gateway.write_lock, suppress(Error):
             _restart_identity(context, tables)
         return result
     with gateway.write_lock:
         sequences = restarted_sequences(gateway, tables)
-    if sequences:  # First: rows that a transaction has deleted before a definition would have to be copied.
+    if sequences:  # Do this first: DDL after the delete would have to copy the rows.
         with changing_definitions(
             context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
         ):
@@ -41,7 +42,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
 
 
 def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
-    """Have the sequences begin anew from which these tables draw. The caller holds the write lock."""
+    """Restart the sequences that these tables use. The caller holds the write lock."""
     from .ddl.sequence_options import change_options
 
     gateway = context.gateway
@@ -50,7 +51,7 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
 
 
 def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
-    """Those from which the tables draw, but for one that another table owns: that has rows with its values."""
+    """Return the sequences that `tables` use, except those owned by another table, whose rows have their values."""
     from .ddl.sequences import drawn_by
 
     owners = {None, *(table.key for table in tables)}

@@ -77,7 +77,7 @@ def _batch_condition(
 
 
 def _configure(gateway: Gateway, session: PrimarySession) -> None:
-    """Have rollups computed with the default settings, and fail rather than miss rows that a policy hides."""
+    """Compute rollups with the default settings, and fail rather than miss rows that a policy hides."""
     session.execute("SET row_security = off")
     with gateway.asking(about_rows=False) as connection:
         changed = without_time(deviating(connection))

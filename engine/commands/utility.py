@@ -1,4 +1,4 @@
-"""Statements that concern the gateway: settings, lists, files, prepared statements, checkpoints."""
+"""This module runs utility statements: SHOW, COPY TO, ATTACH, prepared statements and maintenance."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from ..types import Parameters
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """A statement that concerns the gateway alone, such as COPY … TO, EXECUTE or ATTACH."""
+    """Run a statement that concerns only the gateway, such as COPY … TO, EXECUTE or ATTACH."""
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     if statement.kind is StatementKind.ATTACHMENT:
         paths.check_is_not_current(context, statement)
         context.gateway.has_foreign_functions = True
     if statement.kind is StatementKind.COPY_TO:
-        from .files.parquet_output import copy_exactly  # Late: most sessions write no files.
+        from .files.parquet_output import copy_exactly  # Imported lazily: most sessions write no files.
 
         sql = with_rowids(context, sql)
         parts = parse_copy_to(sql)
@@ -56,7 +56,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 
 def show_catalog(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """`SHOW SHARDS WHERE …` is a query on `duckraft.shards`."""
+    """Run a SHOW as a query on its system table, such as `SHOW SHARDS WHERE …` on `duckraft.shards`."""
     shown = parse_shown_list(statement)
     name, start = shown.name, shown.rest_start
     gateway = context.gateway
@@ -72,7 +72,7 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
         fill_system_tables(context.gateway, f"duckraft.{name} {statement.text[start:]}")
         connection = execute(context.connections.gateway, query, parameters)
         return Result(columns_of(connection), "SHOW", source=connection)
-    # On a connection of its own: the session's may look at the database as it was when its transaction began.
+    # Use a separate connection, since the session's may have a snapshot from the start of its transaction.
     fill_list(context.gateway, name)
     with context.connections.reader(None) as connection:
         execute(connection, query, parameters)
@@ -82,7 +82,7 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
 
 
 def prepared(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """PREPARE, EXECUTE, DEALLOCATE."""
+    """Run PREPARE, EXECUTE or DEALLOCATE."""
     if statement.verb == "EXECUTE":
         return run_prepared(context, statement.prepared, parameters)
     return (prepare if statement.verb == "PREPARE" else deallocate)(context, statement.prepared)
@@ -95,7 +95,7 @@ def database_maintenance(statement: Statement) -> str:
 
 
 def checkpoint(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
+    """Run CHECKPOINT, which writes commits to the shards' files, or VACUUM, ANALYZE or OPTIMIZE."""
     gateway, parsed = context.gateway, statement.maintenance
     if database_maintenance(statement) == "CHECKPOINT":
         gateway.transactions.checkpoint()
@@ -142,7 +142,7 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
 
 
 def called(context: Context, statement: Statement) -> Result | None:
-    """A CALL that concerns more than the gateway's own memory; None for every other statement."""
+    """Run a profiling or checkpoint CALL, which affects more than the gateway. Return None for other statements."""
     if (call := statement.call) is None:
         return None
     if call.function in ("enable_profiling", "disable_profiling"):

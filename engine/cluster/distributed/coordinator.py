@@ -1,8 +1,8 @@
-"""Runs a statement that uses distributed tables, on the node that coordinates it.
+"""This module runs a statement that uses distributed tables, on the node that coordinates it.
 
-Queries have modules here. Writes, locks and DDL go to the one executor (`executor/dml`, `commands/ddl`), for which
-this module provides a transaction that commits in the groups.
-Promises: a statement that was planned by outdated DDL starts again if it has done nothing, and fails otherwise.
+Queries are handled in this package. Writes, locks and DDL go to the common executor (`executor/dml`, `commands/ddl`),
+for which this module provides a transaction that commits in the groups. A statement that was planned with an outdated
+schema is retried if it has had no effect, and fails otherwise.
 """
 
 from __future__ import annotations
@@ -54,7 +54,10 @@ RunHere = Callable[[Statement, Parameters], Result]
 
 
 def run(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
-    """Run a statement that uses distributed tables; None for any other. run_here: passes one to the executor."""
+    """Run a statement that uses distributed tables, or return None if it uses none.
+
+    `run_here` passes a statement to the local executor.
+    """
     attach(context)
     if statement.kind is StatementKind.TRANSACTION:
         is_ours = parameters is None and transaction_control.is_about_groups(context, statement)
@@ -141,12 +144,13 @@ def _write(
         raise refusal("this write to a distributed table must run on the primary")
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
-    found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
+    # Finishing a schema change takes the lock.
+    found = schema_changes.settled(context, list(footprint.distributed))
     if locks_tables_here(context):
         lock_used(context, statement)  # DDL waits for the transaction, as on one server.
         found = schema_changes.settled(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
-        raise MovedError  # The footprint may be another one by now.
+        raise MovedError  # The footprint may have changed in the meantime.
     sessions.planned.add(found, writes=True)
     was_remote, is_outermost = transactions.is_remote, transactions.current is None
     transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
@@ -164,9 +168,9 @@ def _write(
 
 
 def locks_tables_here(context: Context) -> bool:
-    """Whether the transaction locks distributed tables on this node too, and not only in their groups.
+    """Return whether the transaction locks distributed tables on this node as well as in their groups.
 
-    One that began on a replica does not: DDL that has locked them here may be waiting for it in a group.
+    A transaction that began on a replica does not: DDL that has locked them here may be waiting for it in a group.
     """
     transaction = context.connections.transactions.explicit
     if transaction is None or not is_primary(context):
@@ -175,7 +179,10 @@ def locks_tables_here(context: Context) -> bool:
 
 
 def _needs_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
-    """Whether a write needs a transaction block: to see its own steps, to commit here too, or to lock its reads."""
+    """Return whether a write needs a transaction block.
+
+    It does if it must see its own earlier steps, also commit locally, or lock what it reads.
+    """
     if statement.kind is StatementKind.LOCK or footprint.is_known:
         return False
     return (
@@ -197,7 +204,7 @@ def _run_in_block(context: Context, statement: Statement, parameters: Parameters
 def guarded(
     context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
 ) -> Iterator[None]:
-    """Clean up in the groups after an error, and raise what it means to the client: MovedError to start again."""
+    """Clean up in the groups after an error, and translate the error. MovedError requests a retry."""
     transactions = context.connections.transactions
     try:
         yield
@@ -205,7 +212,7 @@ def guarded(
         if _can_begin_anew(context, sessions, statement, error):
             raise MovedError from None
         if not transactions.can_go_back(error):
-            sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
+            sessions.roll_back()  # The local transaction can only be rolled back now, too.
         if isinstance(error, Error) and error.sqlstate == "08006":
             raise _after_loss(error, may_have_committed=writes and transactions.explicit is None) from None
         if (
@@ -221,7 +228,7 @@ def guarded(
 def _can_begin_anew(
     context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
 ) -> bool:
-    """Whether a statement has only found that its tables have moved; then nothing is left of it."""
+    """Return whether a statement can be retried because its tables have moved, and if so, clean up after it."""
     # A group refuses a table that DDL has changed since the snapshot, which may be that of this statement alone.
     is_redefined = isinstance(error, Error) and error.reason_code is Reason.CONCURRENT_DDL
     if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
@@ -243,7 +250,7 @@ def _can_begin_anew(
 
 
 def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
-    """What it means that a connection to a group was lost while rows went there or came: the client's own is not."""
+    """Return the client's error for a lost connection to a group. The client's own connection is intact."""
     if may_have_committed:
         return unknown_outcome(error, "40003")
     return SerializationError(
@@ -255,7 +262,7 @@ def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
 def _run_ddl(
     context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
 ) -> Result | None:
-    """DDL that affects distributed tables, or adds a constraint or trigger for one; None for any other."""
+    """Run DDL that affects distributed tables, their constraints or triggers. Return None for other DDL."""
     found, ruled = affected_tables(context, statement), fenced_tables(context, statement)
     if not found and not ruled:
         return None

@@ -1,8 +1,7 @@
-"""EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE of queries on distributed tables: each group is a shard.
+"""This module implements EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE for queries on distributed tables.
 
-Promises: the plan is the one that runs. Without ANALYZE nothing is run.
-Leaves to others: the plans themselves (`queries/query_execution.py`), how they look (`planner/explain.py`), what a
-group does with its part: EXPLAIN tells that there.
+It shows the plan that would run (`queries/query_execution.py`), with each group as one shard, and runs nothing without
+ANALYZE. `planner/explain.py` formats the plan. To see how a group executes its part, run EXPLAIN in that group.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ def explain(
     statement: Statement,
     parameters: Parameters,
 ) -> Result | None:
-    """Report how a query of these tables runs; None for a statement without one. Raises errors.Error."""
+    """Explain a query on `tables`, or return None if the statement contains no query. Raises errors.Error."""
     inner = statement.explained
     start = len(statement.text) - len(inner.written)
     if inner.kind is StatementKind.ROW_LOCKS:
@@ -120,7 +119,7 @@ def _analyze(
 
 
 def _inlined(fragment: Fragment) -> str:
-    """A fragment as a subquery over whole tables."""
+    """Return the SQL of a fragment as a subquery over whole tables."""
     return f"({fragment.sql(user_table, lambda move: _inlined(move.source))})"
 
 

@@ -1,6 +1,6 @@
-"""The tables that a write or a locking statement may use: those that it names, and by constraints and triggers.
+"""This module finds the tables that a write or locking statement may use, also through constraints and triggers.
 
-Promises: in doubt there are more.
+The result is conservative: in doubt, a table is included.
 """
 
 from __future__ import annotations
@@ -26,10 +26,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Footprint:
-    """distributed: all such tables that a statement may read, write or lock.
+    """A `Footprint` describes the tables that a statement may read, write or lock.
 
-    locks_local, locks_remote: whether it may write or lock a table of either kind. has_steps: whether it is several
-    statements. is_known: whether its shape has run before, as one text for one group.
+    `distributed` lists the distributed ones. `locks_local` and `locks_remote` say whether it may write or lock a local
+    or a distributed table. `has_steps` says whether it runs as several statements, and `is_known` whether its shape has
+    run before, as a single statement for one group.
     """
 
     distributed: Sequence[GroupedTable]
@@ -40,7 +41,7 @@ class Footprint:
 
 
 def footprint_of(context: Context, statement: Statement) -> Footprint | None:
-    """That of a statement; None if it neither writes nor locks rows. Raises errors.Error."""
+    """Return a statement's footprint, or None if it neither writes nor locks rows. Raises errors.Error."""
     gateway, catalog = context.gateway, context.gateway.catalog
     is_plain = not context.temporaries and not context.has_own_macros
     if is_plain and (known := gateway.shared(WriteShapes).shape_of(statement.written)) is not None:

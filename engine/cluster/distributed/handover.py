@@ -1,9 +1,10 @@
-"""Makes the metadata group's primary the coordinator of a transaction that has begun on another node.
+"""This module hands the coordination of an open transaction over to the metadata group's primary.
 
 DDL, triggers, sequences and local tables need the primary. A transaction can have only one session in each group, since
-two would wait for each other. So the session at the primary adopts those that are open, and runs all that follows.
-Promises: snapshots, locks, savepoints and deferred constraints survive. If a step fails, the transaction is aborted.
-Leaves to others: which statements need it (`routing.py`), sending them (`forwarding`).
+two would wait for each other. So the session on the primary adopts the open sessions, and runs all later statements.
+Snapshots, locks, savepoints and deferred constraints survive. If a step fails, the transaction is aborted.
+
+`routing.py` decides which statements need a handover, and `forwarding` sends them.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
             at_primary.execute(
                 context, cluster, Handover(encoded(list(secrets.items()), *state, is_held))
             ).close()
-    except Error as error:  # No savepoint leads back from here.
+    except Error as error:  # Rolling back to a savepoint cannot recover from this.
         raise SerializationError(
             "transaction aborted: it could not be handed over to the primary",
             detail=error.message,
@@ -54,7 +55,7 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
 
 
 def take_over(context: Context, request: bytes) -> Result:
-    """The primary's part. Raises errors.Error."""
+    """Adopt a handed-over transaction on the primary. Raises errors.Error."""
     secrets, changed, still, left_out, deferred, is_held = decoded(request)
     transactions, sessions = context.connections.transactions, sessions_of(context)
     sessions.adopted = transaction = transactions.open()

@@ -41,7 +41,7 @@ Routed = Callable[[list[Any]], Task[Result | None]]
 def routed_plan(
     context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
 ) -> Routed | None:
-    """Return what runs a statement for other parameters, if it qualifies. Raises errors.Error."""
+    """Return a function that reruns a statement with other parameters, if it qualifies. Raises errors.Error."""
     gateway, sql = context.gateway, statement.text
     if context.client.node or is_scan(context, statement) or gateway.sequences.may_draw(sql):
         return None

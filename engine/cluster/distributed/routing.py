@@ -1,7 +1,7 @@
-"""Which node coordinates a statement on distributed tables.
+"""This module decides which node coordinates a statement on distributed tables.
 
-The client's own node does, so that queries and writes scale out. The metadata group's primary does for what only it
-has: DDL, local tables to write or lock, triggers, and sequences whose values cannot be fetched in advance.
+Normally the client's own node does, so that queries and writes scale out. The metadata group's primary coordinates DDL
+and statements that write or lock local tables, fire triggers, or use sequences whose values cannot be prefetched.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _READS = EXPLAINS | {
 
 
 def is_for_groups(context: Context, statement: Statement) -> bool:
-    """Whether this node runs a statement, whichever is the primary. Raises errors.Error."""
+    """Return whether this node coordinates a statement, even if it is not the primary. Raises errors.Error."""
     if statement.kind is StatementKind.TRANSACTION:
         return transaction_control.is_about_groups(context, statement)
     if _is_at_primary(context) or not context.gateway.catalog.grouped:
@@ -52,13 +52,13 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
 
 
 def release_snapshot_for(context: Context, statement: Statement) -> None:
-    """End a HOLD SNAPSHOT everywhere before a write, whichever node runs that. Raises errors.Error."""
+    """End a HOLD SNAPSHOT everywhere before a write, whichever node runs the write. Raises errors.Error."""
     if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
         transaction_control.transact(context, Statement("HOLD SNAPSHOT OFF"))
 
 
 def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:
-    """Whether this node has all that a write needs."""
+    """Return whether this node can coordinate a write."""
     if footprint.is_known or is_primary(context):
         return True
     if statement.kind is StatementKind.EXPLAIN_ROUTE or (
@@ -69,7 +69,7 @@ def can_coordinate(context: Context, statement: Statement, footprint: Footprint)
 
 
 def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool:
-    """Whether it inserts into a local table from a query that runs on this node, which has the client's files."""
+    """Return whether an INSERT into a local table is fed by a query on this replica, which has the client's files."""
     if statement.kind is not StatementKind.INSERT or is_primary(context):
         return False
     if not footprint.locks_local or footprint.locks_remote or footprint.has_steps:
@@ -79,13 +79,13 @@ def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool
 
 
 def _draws(context: Context, statement: Statement) -> bool:
-    """Whether a statement that only reads would draw from a sequence. The query of others runs by itself."""
+    """Return whether a read may draw from a sequence. CREATE TABLE AS and COPY TO run their query separately."""
     has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
     return not has_query and context.names.may_draw(statement.text)
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
-    """Whether a statement that is not `is_for_groups` will use groups at the primary. Raises errors.Error."""
+    """Return whether a statement that is not `is_for_groups` will use groups on the primary. Raises errors.Error."""
     if is_primary(context) or context.client.node or _is_at_primary(context):
         return False
     if (footprint := footprint_of(context, statement)) is not None:
@@ -95,7 +95,7 @@ def needs_handover(context: Context, statement: Statement) -> bool:
 
 
 def defines_over_groups(context: Context, statement: Statement) -> bool:
-    """Whether a statement is DDL that runs in groups. Raises errors.Error."""
+    """Return whether a statement is DDL that runs in groups. Raises errors.Error."""
     if statement.kind is StatementKind.CREATE_TABLE:
         made = parse_create_table(as_duckdb(statement.numbered.text)[0])
         if not made.temporary and (find(context, made.name) is not None or groups_for(context, made)):
@@ -106,7 +106,7 @@ def defines_over_groups(context: Context, statement: Statement) -> bool:
 
 
 def _is_at_primary(context: Context) -> bool:
-    """Whether the session that another node has at the primary coordinates the open transaction; at either end."""
+    """Return whether a forwarded session coordinates the open transaction. This works on both of its nodes."""
     sessions, transaction = context.group_sessions, context.connections.transactions.explicit
     if context.client.node and sessions is not None and transaction is not None:
         return bool(sessions.begun) or sessions.adopted is transaction
@@ -114,7 +114,7 @@ def _is_at_primary(context: Context) -> bool:
 
 
 def _uses_sequence(context: Context, statement: Statement) -> bool:
-    """Whether a write draws from a sequence or restarts one, other than by `executor/dml/drawn_values.py`."""
+    """Return whether a write draws from or restarts a sequence, other than by `executor/dml/drawn_values.py`."""
     if statement.kind in EXPLAINS:
         statement = statement.explained
     text, kind, draws = statement.text, statement.kind, context.names.may_draw

@@ -1,4 +1,4 @@
-"""The collations of rows that travel between nodes. Arrow does not carry them, so the receiver's SQL restores them."""
+"""This module restores, in the receiver's SQL, the collations that rows lose when they are sent as Arrow."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def collations_of(context: Context, query: str, parameters: Parameters) -> dict[str, str]:
-    """The collations of a query's columns, by name. The query is not run. Raises errors.Error."""
+    """Return the collations of a query's columns by name, without running it. Raises errors.Error."""
     if not _may_have_any(context, query):
         return {}
     made = parse_create_table(f"CREATE TABLE result AS {reading_own(query)}")
@@ -28,14 +28,14 @@ def _may_have_any(context: Context, query: str) -> bool:
     says = sayer(query, catalog)
     return (
         says("collate")
-        or context.gateway.has_foreign_functions  # An attached database.
+        or context.gateway.has_foreign_functions  # An attached database may have collations.
         or any(map(says, context.temporaries))
         or any(says(table.name) and context.collations.has(table) for table in catalog.listed_tables())
     )
 
 
 def with_collations(query: str, collations: Mapping[str, str]) -> str:
-    """A query whose columns have these collations."""
+    """Wrap a query so that its columns have these collations."""
     replaced = ", ".join(
         f"{quote_identifier(name)} COLLATE {collation} AS {quote_identifier(name)}"
         for name, collation in collations.items()

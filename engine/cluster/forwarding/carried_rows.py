@@ -1,9 +1,10 @@
-"""Rows that only this node has, for a statement that runs at the primary: of temporary tables, and handed in.
+"""This module ships rows that only this node has to the primary, for a forwarded statement.
 
-What is handed in is handed in there. Temporary tables are copied into such of the same names, so that the statement's
-text means the same, and dropped behind it. Rows travel as Arrow; as texts where a type would change on that way, or
-the primary is of an earlier version.
-Promises: every value of every type that DuckDB writes as text and reads again is what it was. Memory is bounded.
+Client-supplied rows (HANDED_IN) are supplied to the primary in the same way. Temporary tables are copied under the same
+names, so that the SQL keeps its meaning, and dropped afterwards. Rows are sent as Arrow, or as text if Arrow would
+change a type or the primary runs an earlier version.
+
+Every value that DuckDB can round-trip through text is preserved. Memory is bounded.
 """
 
 from __future__ import annotations
@@ -31,19 +32,19 @@ if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
 
 Execute: TypeAlias = Callable[..., Result]
-"""Runs a statement with its parameters at the primary, again if nobody knows what became of it."""
+"""This function runs a statement on the primary, and retries it if its outcome is unknown."""
 
 _NULL = '"NULL"'
-"""DuckDB's name for the type of NULL; a column that is made of it is an INTEGER."""
+"""This is DuckDB's name for the type of NULL. A column created from it is an INTEGER."""
 
 _BATCH_ROWS = 8192
 _BATCH_BYTES = 2 << 20
-"""About how many bytes go at a time: a text grows on its way, and the primary takes no line of any length."""
+"""About this many bytes are sent at a time. Text grows when encoded, and the primary limits the length of a line."""
 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Rows of this node. name: of the table that they are at the primary. query: what gives them here."""
+    """A `Source` is a local `query` whose rows become the table `name` on the primary."""
 
     name: str
     query: str
@@ -51,19 +52,19 @@ class Source:
 
 
 def sources_of(context: Context, sql: str) -> list[Source]:
-    """What a text may read that only this session has. Raises NotSupportedError for a temporary view."""
+    """Return the session-local tables that `sql` may read. Raises NotSupportedError for a temporary view."""
     if not context.temporaries and HANDED_IN not in sql:
         return []
     own = context.temporaries | {HANDED_IN}
     found = own.intersection(folded(lexeme.identifier) for lexeme in significant(sql))
-    # What is handed in goes last: the rows of a temporary table take its place on their way.
+    # HANDED_IN goes last, because the rows of temporary tables pass through that name.
     names = sorted(found, key=lambda name: (name == HANDED_IN, name))
     return [_source(context, name) for name in names]
 
 
 @contextmanager
 def carried(context: Context, cluster: Cluster, sources: list[Source]) -> Iterator[None]:
-    """While the block runs, the primary has these rows. Raises errors.Error."""
+    """Make the rows of `sources` available on the primary inside the block. Raises errors.Error."""
     execute = partial(context.at_primary.execute, context, cluster, is_harmless=True)
     if left := context.at_primary.left:
         _drop(execute, left)
@@ -73,7 +74,7 @@ def carried(context: Context, cluster: Cluster, sources: list[Source]) -> Iterat
         yield
     finally:
         if left := context.at_primary.left:
-            with suppress(Error):  # A transaction that has failed takes nothing but its end.
+            with suppress(Error):  # A failed transaction rejects the DROP.
                 _drop(execute, left)
 
 
@@ -124,14 +125,14 @@ def _carry(context: Context, cluster: Cluster, execute: Execute, source: Source)
 
 
 def _go_as_arrow(kinds: Sequence[str]) -> bool:
-    """Whether a table that is made of such columns as Arrow brings them has the types that these have."""
+    """Return whether a table created from Arrow data would keep these column types."""
     return arrow_carries(kinds) and not any(kind == _NULL or kind.startswith("ENUM(") for kind in kinds)
 
 
 def _insert_texts(
     connection: duck.Connection, execute: Execute, source: Source, columns: list[tuple[str, str]]
 ) -> None:
-    """Send rows as DuckDB's own texts of their values, many of one column in one parameter."""
+    """Send rows in DuckDB's text format, with many values of a column in each parameter."""
     texts = ", ".join(
         f"CAST({column} AS VARCHAR) AS c{number}" for number, (column, _) in enumerate(columns, 1)
     )
@@ -140,15 +141,15 @@ def _insert_texts(
         for number, (_, kind) in enumerate(columns, 1)
     )
     insert = f"INSERT INTO temp.{quote_identifier(source.name)} SELECT {values}"
-    # Without the OFFSET DuckDB has a CSV file give the texts as they stand there, such as 03/04/2026 for a date.
+    # Without the OFFSET, DuckDB would return the raw text of a CSV file, such as 03/04/2026 for a date.
     query = f"SELECT {texts} FROM (SELECT * FROM ({source.query}\n) OFFSET 0)"
     for batch in duck.arrow_stream(connection, query, source.parameters, _BATCH_ROWS):
-        for piece in _pieces(compact(batch)):  # Else each piece would count the texts of all.
+        for piece in _pieces(compact(batch)):  # Otherwise each slice would count the whole batch's strings.
             execute(insert, [json.dumps(column.to_pylist()) for column in piece.columns]).close()
 
 
 def _pieces(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
-    """The rows of a batch in pieces of about `_BATCH_BYTES`, as far as single rows allow that."""
+    """Split a batch into pieces of about `_BATCH_BYTES`, with at least one row each."""
     if batch.num_rows > 1 and batch.nbytes > _BATCH_BYTES:
         half = batch.num_rows // 2
         yield from _pieces(batch.slice(0, half))

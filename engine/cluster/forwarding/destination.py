@@ -1,8 +1,9 @@
-"""Where a statement runs whose session is on a node of a cluster that is not the primary.
+"""This module decides where a statement runs when its session is on a replica.
 
-Promises: whatever changes something that all nodes share runs at the primary. What only reads never leaves this node,
-unless it names rowid, or a transaction that may write has to see its own rows.
-Leaves to others: running it (`forwarding.py`), what reads wait for (`executor/remote/read_consistency.py`).
+Any statement that changes shared state runs on the primary. A read stays on this node, unless it uses rowid, or a
+transaction that may write has to see its own rows.
+
+`forwarding.py` runs the statement, and `executor/remote/read_consistency.py` decides what reads wait for.
 """
 
 from __future__ import annotations
@@ -25,11 +26,12 @@ if TYPE_CHECKING:
 
 
 class Destination(Enum):
-    """Where a statement runs.
+    """A `Destination` says where a statement runs.
 
-    HERE: on this node, which need not know what others have committed. LISTING: on this node, also inside of a
-    transaction at the primary, since it reads no rows of the database's tables. READ: on this node, or in the
-    transaction that the session has at the primary. PRIMARY: there.
+    - HERE runs on this node, without waiting for other nodes' commits.
+    - LISTING runs on this node even during a transaction on the primary, since it reads no table rows.
+    - READ runs on this node, or in the session's transaction on the primary.
+    - PRIMARY runs on the primary.
     """
 
     HERE = "here"
@@ -73,42 +75,42 @@ _PLACES: dict[StatementKind, Destination] = {
     StatementKind.LOCK: Destination.PRIMARY,
     StatementKind.ACCESS: Destination.PRIMARY,
 }
-"""By kind, before one looks closer."""
+"""These are the default destinations by kind, which `destination_of` refines."""
 
 DEFINITIONS = DDL | {StatementKind.ACCESS}
-"""Kinds that change the catalog."""
+"""These kinds of statements change the catalog."""
 
 _ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
 _LISTS_OF_PRIMARY = frozenset({"archive", "standby", "subscriptions", "jobs"})
 _LISTS_OF_CATALOG = frozenset(
     {"tables", "shards", "columns", "statistics", "users", "roles", "grants", "policies"}
 )
-"""System tables that tell what nodes share; the others tell of nodes, most of all when these have lost each other."""
+"""These system tables describe shared state. The others describe nodes, and matter most during a network partition."""
 
 _OF_CATALOGS = re.compile(r"\bduckraft_pg\b")
-"""Where PostgreSQL's catalog is; texts about it name columns that tables may be called by, too."""
+"""This matches the schema of PostgreSQL's catalog, whose column names could be mistaken for names of user tables."""
 
 
 def destination_of(context: Context, statement: Statement) -> Destination:
-    """Where one statement runs. Raises ProgrammingError for one that is misspelt."""
+    """Return where a statement runs. Raises ProgrammingError for a syntax error."""
     sql = statement.text
     place = _PLACES[statement.kind]
     if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:
         return (
             Destination.PRIMARY
-        )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
+        )  # The primary keeps and evaluates the cluster's rules, and knows all tables.
     if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
-        # Who waits for a task does so here, where no failover ends that.
+        # Wait for a task locally, where a failover cannot interrupt the wait.
         return Destination.HERE if statement.resharding.waits else Destination.PRIMARY
     if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
-        return Destination.PRIMARY  # Which alone sends to the archive.
+        return Destination.PRIMARY  # Only the primary writes to the archive.
     if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
         return Destination.PRIMARY  # A compaction must not read stale rows.
     if place is Destination.HERE or statement.verb == "EXECUTE":
         return Destination.HERE
     match statement.kind:
         case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
-            # Only the primary does that work. A transaction is not to begin there only for that.
+            # Only the primary does this work, but that is no reason to begin a transaction there.
             is_alone = context.connections.transactions.explicit is None
             return Destination.PRIMARY if is_alone else Destination.HERE
         case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
@@ -127,7 +129,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
         return place
     if statement.kind is StatementKind.QUERY and (selects_literals(sql) or _is_about_nodes(context, sql)):
         return Destination.HERE
-    # Each node numbers rows in its own way, and a change by rowid goes by the primary's.
+    # Each node numbers rows in its own way, and a write by rowid uses the primary's numbers.
     is_primarys = context.names.may_draw(sql) or ("rowid" in words_of(sql) and _reads_tables(context, sql))
     if is_primarys and statement.kind is not StatementKind.COPY_TO:
         return Destination.PRIMARY
@@ -135,14 +137,14 @@ def destination_of(context: Context, statement: Statement) -> Destination:
 
 
 def _reads_tables(context: Context, sql: str) -> bool:
-    """Whether a text may read rows of tables of the database, by whatever name."""
+    """Return whether `sql` may read rows of the database's tables, directly or indirectly."""
     if system_tables_in(sql) or _OF_CATALOGS.search(sql):
         return False
     return context.names.may_occur_in(sql)
 
 
 def _is_about_nodes(context: Context, sql: str) -> bool:
-    """Whether a query reads system tables that tell of nodes, and nothing else."""
+    """Return whether a query reads only system tables that describe nodes."""
     lists = system_tables_in(sql)
     return bool(lists) and not (lists & _LISTS_OF_CATALOG or words_of(sql) & context.names.relations)
 
@@ -153,7 +155,7 @@ def _of_explain(context: Context, statement: Statement) -> Destination:
 
 
 def _is_of_this_node(context: Context, statement: Statement) -> bool:
-    """Whether what a statement makes or changes is temporary, or in a database that this node has attached."""
+    """Return whether a statement's target is temporary, or in a database that this node has attached."""
     if statement.is_temporary:
         return True
     if statement.kind is not StatementKind.CREATE_TABLE and is_about_temporary(context, statement):

@@ -1,8 +1,10 @@
-"""Statements that are fed by a query, taken apart: each part can run on the node that has what it reads.
+"""This module splits a statement that is fed by a query, so that each part can run on the node with its data.
 
-`INSERT … SELECT`, `CREATE TABLE … AS` and `COPY … FROM` a file are a query and a rest that takes its rows; the rest
-reads them as the table `storage.rows.HANDED_IN`. So a file is read where its user is connected, whoever is the primary.
-Leaves to others: running the parts (`forwarding.py`), bringing rows to the primary (`carried_rows.py`).
+`INSERT … SELECT`, `CREATE TABLE … AS` and `COPY … FROM` a file become a query and a remainder that reads the query's
+rows as the table `storage.rows.HANDED_IN`. A file is therefore read on the client's node, whichever node is the
+primary.
+
+`forwarding.py` runs the parts, and `carried_rows.py` sends the rows to the primary.
 """
 
 from __future__ import annotations
@@ -26,14 +28,14 @@ if TYPE_CHECKING:
     from ...executor.context import Context
 
 ALL_ROWS = f"SELECT * FROM {quote_identifier(HANDED_IN)}"
-"""What the rest of a statement reads."""
+"""This query replaces the original one in the remainder of a statement."""
 _OF_THIS_NODE = re.compile(r"read_|parquet_|glob$|sniff_|duckdb_|pragma_")
-"""How the names of table functions begin that tell of files, or of this node."""
+"""This matches the names of table functions that read files or describe this node."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fed:
-    """A statement in two parts, each with its parameters. rest: reads the rows of the query as HANDED_IN."""
+    """This is a statement split into a `query` and a `rest` that reads the query's rows as HANDED_IN."""
 
     query: str
     query_parameters: Parameters
@@ -42,7 +44,7 @@ class Fed:
 
 
 def take_apart(context: Context, statement: Statement, parameters: Parameters) -> Fed | None:
-    """The parts of a statement that takes the rows of a query; None for every other. Raises errors.Error."""
+    """Split a statement that consumes the rows of a query, or return None for any other. Raises errors.Error."""
     match statement.kind:
         case StatementKind.INSERT:
             found = _insert(statement.numbered)
@@ -61,7 +63,7 @@ def take_apart(context: Context, statement: Statement, parameters: Parameters) -
 
 
 def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
-    """The rest of a statement, where a new table gets its collations and declared types. Raises errors.Error."""
+    """Return `fed.rest`, changed so that a new table keeps its collations and declared types. Raises errors.Error."""
     if statement.kind is not StatementKind.CREATE_TABLE:
         return fed.rest
     collations = collations_of(context, fed.query, fed.query_parameters)
@@ -72,13 +74,13 @@ def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
 
 
 def reads_only_here(context: Context, query: str) -> bool:
-    """Whether a query reads something that no other node has, and nothing of what all nodes share."""
+    """Return whether a query reads node-local data and no shared data."""
     if context.names.may_draw(query):
         return False
     try:
         uses = uses_of_query(context.connections.gateway, query)
     except ProgrammingError:
-        return False  # Whoever runs it says what is wrong.
+        return False  # Running the query reports the error.
     if any(call.name[-1].lower() in context.names.relations for call in uses.calls):
         return False
     if any(_is_shared(context, name) for name in uses.reads):
@@ -88,7 +90,7 @@ def reads_only_here(context: Context, query: str) -> bool:
 
 
 def reads_only_shared(context: Context, query: str) -> bool:
-    """Whether the primary can answer a query as well as this node: it has all that is read, or can be brought it."""
+    """Return whether the primary can answer a query, because it has or can be sent all the data."""
     if context.has_own_macros or context.gateway.has_foreign_functions:
         return False
     try:

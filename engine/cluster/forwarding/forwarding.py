@@ -1,12 +1,13 @@
-"""Statements of a node of a cluster: which run here, which at the primary, and what they wait for.
+"""This module runs a cluster node's statements locally, or forwards them to the primary.
 
-On the primary all run here. On every other node reads do, once it shows what they must include; what changes something
-goes to the primary, and with it the whole of a transaction that may write. The session looks the same either way: the
-transaction that runs there has a twin here, without rows, which opens, fails and ends with it.
-Promises: without a primary a statement waits (`SET failover_timeout`) and runs when there is one, wherever that is. It
-never runs twice. While most nodes are gone, it is refused. A transaction whose primary is gone ends with 40001, and the
-session goes on.
-Leaves to others: who the primary is (`Cluster`), where each kind of statement belongs (`destination.py`).
+The primary runs everything locally. A replica runs reads once it has caught up as far as they require. It forwards
+writes, and the whole of any transaction that may write. The session looks the same either way: a forwarded transaction
+has a local counterpart without rows, which opens, fails and ends with it.
+
+Without a primary, a statement waits (`SET failover_timeout`) until there is one, and it never runs twice. It is refused
+while a majority of nodes is down. A transaction that loses its primary fails with 40001, and the session survives.
+
+`Cluster` knows the primary, and `destination.py` decides where each statement belongs.
 """
 
 from __future__ import annotations
@@ -68,21 +69,22 @@ _WITHOUT_READS = ADMIN_WORDS | {
 }
 
 _UNDONE = frozenset({"40001", "25P02"})
-"""What a change says whose transaction was ended from outside; the second if it finds that out by itself."""
+"""A write fails with these SQLSTATEs if its transaction was aborted externally; with 25P02 if it notices that itself.
+"""
 
 _HARMLESS = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY, StatementKind.LOCK}
 )
-"""Kinds that leave nothing behind when the connection is lost on which they ran."""
+"""These kinds have no lasting effect if their connection is lost."""
 
 _READABLE_THERE = _HARMLESS | {StatementKind.EXPLAIN}
-"""Kinds of reads that a transaction at the primary can have run there."""
+"""These kinds of reads can be forwarded to a transaction on the primary."""
 
 _ONLY_READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
-"""Kinds behind which nobody would miss their transaction, if it ended there and another went on."""
+"""After only these kinds, a transaction on the primary can be replaced by a new one without losing anything."""
 
 _FED = frozenset({StatementKind.INSERT, StatementKind.CREATE_TABLE, StatementKind.COPY_FROM})
-"""Kinds that may take the rows of a query."""
+"""These kinds may consume the rows of a query."""
 
 _DRAWS_NOTHING_HERE = frozenset(
     {
@@ -104,13 +106,13 @@ _DRAWS_NOTHING_HERE = frozenset(
 def run(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
-    """Run one statement where it belongs. run_here: runs it on this node. Raises errors.Error."""
+    """Run a statement on the right node. `run_here` runs it locally. Raises errors.Error."""
     ends_at = time.monotonic() + context.at_primary.failover_timeout_s
     attempt = partial(_attempt, context, cluster, statement, parameters, run_here)
     if context.client.node:
-        return attempt()  # The node that has sent it holds it, and knows better where to go.
+        return attempt()  # The forwarding node waits for a primary and retries.
     if HANDED_IN in statement.written:
-        # They can be read only once: whoever they go to must be there before.
+        # The input rows can be read only once, so find the primary first.
         held(partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster)
         return attempt()
     try:
@@ -122,7 +124,7 @@ def run(
 
 
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
-    """Have the session's transaction be one at the primary, once there is one. Raises errors.Error."""
+    """Begin the session's transaction on the primary, waiting for a primary if necessary. Raises errors.Error."""
     held(
         partial(context.at_primary.begin, context, cluster, transaction),
         context.at_primary.failover_timeout_s,
@@ -167,7 +169,7 @@ def _is_read(statement: Statement) -> bool:
 def _read_for_other(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
-    """Run what another node has chosen this one for. Its transactions begin with HOLD SNAPSHOT."""
+    """Run a read that another node has assigned to this one. Its transactions begin with HOLD SNAPSHOT."""
     is_alone = context.connections.transactions.explicit is None
     takes_moment = is_alone or statement.kind is StatementKind.TRANSACTION
     if takes_moment and _is_read(statement):
@@ -193,7 +195,7 @@ def _run_on_primary(
     except OperationalError as error:
         if not is_alone or cluster.is_primary or error.sqlstate not in _UNDONE or not error.outcome_known:
             raise
-        # Another has become the primary meanwhile: there the statement begins anew.
+        # Another node has become the primary, and the statement is retried there.
         interruption.renew()
         raise refusal("this node is no longer the primary", detail=error.message) from None
     if is_alone and result.tag == "BEGIN" and context.client.node and not cluster.is_primary:
@@ -203,9 +205,9 @@ def _run_on_primary(
 
 
 def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) -> None:
-    """Refuse the COMMIT of what is SERIALIZABLE and has only read, if another primary may have changed that.
+    """Refuse to commit a SERIALIZABLE transaction without writes if a new primary may have changed what it read.
 
-    The log tells it to those that have written. Groups of nodes rely on it for their votes.
+    The Raft log detects this for transactions that have written. Replication groups rely on this check for their votes.
     """
     own = context.connections.transactions
     transaction = own.explicit
@@ -255,20 +257,20 @@ def _run_on_replica(
             return _run_there(context, cluster, statement, parameters)
         return _fill_here(context, cluster, statement, parameters, run_here)
     if transaction is not None and is_there and transaction.isolation is not Isolation.READ_COMMITTED:
-        # What it sees is settled by its first statement.
+        # The transaction's first statement fixes its snapshot.
         context.at_primary.begin(context, cluster, transaction)
     return run_here(context, statement, parameters)
 
 
 def _belongs_there(transaction: Transaction) -> bool:
-    """Whether a transaction needs locks, which keep nobody out but at the primary."""
+    """Return whether a transaction needs locks, which are effective only on the primary."""
     return not transaction.read_only or transaction.isolation is Isolation.SERIALIZABLE
 
 
 def _change(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result:
-    """Run a change at the primary. What it takes from files and the like of this node, it is brought."""
+    """Run a write on the primary, sending along any rows that it reads from local sources such as files."""
     if statement.kind is StatementKind.COPY_FROM:
-        context.reads.wait(cluster)  # Which columns a file fills is told by the table.
+        context.reads.wait(cluster)  # The table's definition determines which columns the file fills.
     fed: Result | None = None
     if statement.kind in _FED and statement.names_files:
         permission.admit(context, statement)
@@ -280,12 +282,12 @@ def _change(context: Context, cluster: Cluster, statement: Statement, parameters
 
 
 def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a change at the primary with rows that only this node has; None if it can read them all itself."""
+    """Run a write on the primary with rows that only this node has, or return None if it needs no such rows."""
     is_file = statement.kind is StatementKind.COPY_FROM
     fed = take_apart(context, statement, parameters)
     if fed is None or not (is_file or _reads_only_here(context, cluster, fed.query)):
         return None
-    permission.admit(context, statement)  # The primary sees no more than that there are rows.
+    permission.admit(context, statement)  # The primary cannot see where the rows come from.
     fill_system_tables(context.gateway, fed.query)
     query, values = fed.query, fed.query_parameters
     if not context.is_secured and (secured := secure(context, Statement(query), values)) is not None:
@@ -299,8 +301,11 @@ def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: 
 
 
 def _reads_only_here(context: Context, cluster: Cluster, query: str) -> bool:
-    """As `reads_only_here`. What others have defined meanwhile is waited for only if it could tell otherwise: so the
-    primary gets what it can read itself, though this node, with a full disk, cannot follow it."""
+    """Check `reads_only_here`, waiting for recent DDL only if that could change the answer.
+
+    A query that the primary can read itself is therefore forwarded even if a full disk keeps this replica from catching
+    up.
+    """
     if not reads_only_here(context, query):
         return False
     context.reads.wait(cluster)
@@ -331,9 +336,9 @@ def _run_there(
     parameters: Parameters,
     sources: list[Source] | None = None,
 ) -> Result:
-    """Run a statement at the primary, in the session's transaction if it has one.
+    """Run a statement on the primary, in the session's transaction if it has one.
 
-    sources: the rows of this node that it reads; None for those that its text names.
+    `sources` are the local rows that it reads. If it is None, they are found from the statement's text.
     """
     sql = statement.text
     at_primary, transaction = context.at_primary, context.connections.transactions.explicit
@@ -355,8 +360,8 @@ def _run_there(
         result = execute(sql, parameters, is_harmless=is_harmless)
         if result.streaming and transaction is None:
             if not result.keep(BATCH_ROWS):
-                result.move(context.gateway.scratch.path)  # The next statement need not go there at all.
-            result.check()  # Nobody has seen a row yet, so that it can still be run again.
+                result.move(context.gateway.scratch.path)  # The next statement may not go to the primary.
+            result.check()  # The client has seen no rows yet, so the statement can still be retried.
     if statement.kind in (StatementKind.LOCK, StatementKind.ADVISORY):
         return _with_locks_counted(context, statement.in_words(sql), result)
     if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
@@ -367,7 +372,7 @@ def _run_there(
 
 
 def _follow_definitions(context: Context, cluster: Cluster) -> None:
-    """Have what looks at the definitions here, such as a client's driver, find them whatever it waits for."""
+    """Wait until this replica has applied the DDL, so that local catalog reads see it at any consistency level."""
     with suppress(OperationalError):
         held(
             partial(cluster.wait_readable, Consistency.STRONG, TURN_S),
@@ -379,7 +384,7 @@ def _follow_definitions(context: Context, cluster: Cluster) -> None:
 def _transact(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
-    """A statement about transactions. One that may write begins at the primary with its first statement there."""
+    """Run transaction control on a replica. A transaction begins on the primary with its first statement there."""
     own, at_primary = context.connections.transactions, context.at_primary
     transaction = own.explicit
     here = partial(run_here, context, statement, parameters)
@@ -417,7 +422,7 @@ def _transact(
 
 
 def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> Result:
-    """COMMIT at the primary, then of the transaction's twin here. Its outcome is the primary's."""
+    """Commit on the primary, which decides the outcome, and then end the local counterpart."""
     own = context.connections.transactions
     context.reads.notice_change()
     try:
@@ -427,12 +432,12 @@ def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> R
         raise
     if not is_committed:
         own.fail()
-    with interruption.undisturbed():  # What is committed there cannot be cancelled here.
+    with interruption.undisturbed():  # A commit on the primary can no longer be canceled.
         return here()
 
 
 def _prepare(context: Context, cluster: Cluster, statement: Statement, transaction: Transaction) -> Result:
-    """PREPARE TRANSACTION at the primary. Its twin here is over, whatever comes of it."""
+    """Run PREPARE TRANSACTION on the primary. The local counterpart ends whatever the outcome."""
     own, at_primary = context.connections.transactions, context.at_primary
     try:
         if at_primary.transaction is not transaction:
@@ -452,7 +457,7 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
 
 
 def _with_locks_counted(context: Context, statement: Statement, result: Result) -> Result:
-    """The same result, after taking note of the locks that the session, not a transaction, now has there."""
+    """Record the session-level locks that a statement took or released on the primary, and return its result."""
     at_primary = context.at_primary
     if statement.kind is StatementKind.LOCK:
         lock = statement.lock
@@ -479,7 +484,7 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
 
 
 def _check_draws_nothing(context: Context, statement: Statement) -> None:
-    """Refuse what would draw from a sequence on this node: the next value is known at the primary alone."""
+    """Reject a statement that would draw from a sequence on this replica. Only the primary knows the next value."""
     if statement.kind in _DRAWS_NOTHING_HERE or not context.names.may_draw(statement.text):
         return
     if statement.kind is StatementKind.PREPARED and statement.verb != "EXECUTE":

@@ -1,9 +1,7 @@
-"""What statements do on a node that has not applied yet what they must include, as during a large load.
+"""This module handles statements on a lagging replica, for example during a large load.
 
-Promises: what needs no rows of tables waits for definitions alone. A query that the primary can answer as well need not
-wait for this node.
-Leaves to others: running it there (`forwarding.py`), how long each of them waits
-(`executor/remote/read_consistency.py`).
+A statement that reads no table rows waits only for DDL. A query that the primary can also answer need not wait for this
+node. `forwarding.py` forwards it, and `executor/remote/read_consistency.py` limits the waits.
 """
 
 from __future__ import annotations
@@ -23,9 +21,9 @@ if TYPE_CHECKING:
 
 
 def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there: bool) -> Destination:
-    """Where a statement runs; if that is here, this node shows by now what it must include. Raises errors.Error.
+    """Return where a statement runs, first waiting for this replica if it runs here. Raises errors.Error.
 
-    is_there: whether the session's transaction is one at the primary.
+    `is_there` says whether the session's transaction is on the primary.
     """
     place = destination_of(context, statement)
     if place in (Destination.HERE, Destination.PRIMARY):
@@ -46,19 +44,19 @@ def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there
 
 
 def can_read_there(context: Context, cluster: Cluster, statement: Statement) -> bool:
-    """Whether the primary can answer a query in the place of this node, which is behind."""
+    """Return whether the primary can answer a query instead of this lagging replica."""
     transaction = context.connections.transactions.explicit
     has_snapshot = transaction is not None and transaction.has_looked and not transaction.isolation.sees_anew
     if statement.kind is not StatementKind.QUERY or has_snapshot or statement.names_files:
         return False
-    context.reads.wait_for_definitions(cluster)  # What the names in it mean.
+    context.reads.wait_for_definitions(cluster)  # Resolving its names needs the current schema.
     return destination_of(context, statement) is Destination.READ and reads_only_shared(
         context, statement.text
     )
 
 
 def _wait_for_listing(context: Context, cluster: Cluster) -> None:
-    """Of a node that is behind, the definitions are enough: lists only estimate how many rows there are."""
+    """Wait for this replica, or only for its DDL if it lags: listings only estimate row counts anyway."""
     try:
         context.reads.wait(cluster)
     except OperationalError as error:

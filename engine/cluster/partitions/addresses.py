@@ -1,4 +1,4 @@
-"""Where the client of a session can reach the line protocol of each node, as far as that can be told."""
+"""This module estimates the address at which a session's client can reach each node's line protocol."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _ASK_S = 1.0
 
 
 def addresses(context: Context) -> dict[str, str]:
-    """`HOST:PORT` by the name of a node. None for those that listen only where this client is not."""
+    """Return `HOST:PORT` by node name, omitting nodes that listen only on addresses that the client cannot reach."""
     cluster, server = context.gateway.cluster, context.gateway.server
     if cluster is None or server is None:
         return {}
@@ -37,10 +37,10 @@ def addresses(context: Context) -> dict[str, str]:
 
 
 def reachable(listened: Iterable[str], host: str, *, is_beside: bool) -> str | None:
-    """The first address at which a client gets to a node.
+    """Return the first address at which a client can reach a node, or None.
 
-    host: by which other nodes know it. is_beside: the client is on the same machine; to any other, a loopback address
-    would mean some server of its own.
+    `host` is the name by which other nodes know it. Loopback addresses count only with `is_beside`, which means that
+    the client is on the same machine.
     """
     for address in listened:
         if address.startswith("unix:"):

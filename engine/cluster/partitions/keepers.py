@@ -1,9 +1,8 @@
-"""The nodes that keep snapshots for the partitions of a query, all of one moment.
+"""This module makes nodes hold mutually consistent snapshots for the partitions of a query.
 
-Each node that has a shard takes a snapshot of it while commits are held, by the rules of a query over groups
-(`transactions/distributed/consistent_snapshot.py`). It keeps that for as long as the session lasts by which it was
-asked.
-Promises: a node that is lost, behind, or of a version without partitions is left out, if another one has its shards.
+Each node that stores a shard takes a snapshot of it while commits are paused, as for a distributed query
+(`transactions/distributed/consistent_snapshot.py`). It holds the snapshot until the requesting session ends. A node
+that is unreachable, lagging or too old to support partitions is skipped if another node has its shards.
 """
 
 from __future__ import annotations
@@ -39,26 +38,26 @@ log = logging.getLogger("duckraft.partitions")
 
 _OPEN_S, _ANSWER_S = 1.0, 5.0
 _BEHIND_S = 10.0
-"""Replicas are behind just after a large load. Without them one node would send all its rows."""
+"""Lagging replicas get this long to catch up, as after a large load. Without them, one node would send all rows."""
 _FEWEST = 3
-"""So many nodes keep the snapshots even of one shard, if there are as many."""
+"""At least this many nodes, if available, hold snapshots, even for a single shard."""
 
 Keep = Callable[[str], object]
-"""Has a node take its snapshots under a name, in place of those that it has. Raises errors.Error."""
+"""This function makes a node replace its snapshots with new ones under the given name. Raises errors.Error."""
 
 
 @dataclass(eq=False)
 class Keepers:
-    """The nodes of the home database, or of one group. nodes: by name. name: under which these have the snapshots."""
+    """These are the nodes of one group, or of the metadata group, that hold snapshots under `name`."""
 
     nodes: dict[str, Keep]
     name: str = field(default="", init=False)
 
     def look(self, patience_s: float = 0.0) -> None:
-        """Have them show what is committed now. Raises errors.Error if none can.
+        """Take new snapshots on all nodes, dropping those that fail. Raises errors.Error if all fail.
 
-        Each look has a name of its own, so that a node which is left out has nothing that passes for this moment.
-        patience_s: for how long one that is behind is asked again.
+        Each call uses a new name, so that a dropped node's older snapshot cannot be mistaken for this one. A lagging
+        node is retried for up to `patience_s`.
         """
         self.name = registry.new_name()
         tried = partial(self._tried, time.monotonic() + patience_s)
@@ -78,7 +77,7 @@ class Keepers:
             except (QueryCanceledError, snapshots.DefinitionsChangedError):
                 raise
             except Error as error:
-                # One that is behind has waited before it refuses; one that is lost has not.
+                # A lagging node waits before it refuses, whereas an unreachable one fails at once.
                 if not (is_refusal(error) and began_s + snapshots.CATCH_UP_S <= time.monotonic() < ends_s):
                     return error
                 interruption.check()
@@ -89,7 +88,7 @@ class Keepers:
 def keep_at_home(
     context: Context, stack: ExitStack, places: Collection[int], query: tuple[str, Parameters], version: int
 ) -> Keepers:
-    """Have nodes keep shards of which each has a replica. version: of the catalog. Raises errors.Error."""
+    """Make nodes hold snapshots of local shards, at the catalog `version`. Raises errors.Error."""
     cluster, here = context.gateway.cluster, stack.enter_context(ExitStack())
 
     def keep_here(name: str) -> None:
@@ -114,12 +113,12 @@ def keep_in_groups(
     tables: Sequence[GroupedTable],
     query: tuple[str, Parameters],
 ) -> dict[str, Keepers]:
-    """Have all nodes of some groups keep what these have of some tables. Raises errors.Error."""
+    """Make all nodes of `groups` hold snapshots of their parts of `tables`. Raises errors.Error."""
     sessions = stack.enter_context(closing(sessions_of(context).lend()))
     sessions.planned.add(tables)
     keepers = {}
     for group in groups:
-        sessions.open(group)  # It tells what is wrong with a group that has no node to ask.
+        sessions.open(group)  # This raises the right error if the group has no usable node.
         keepers[group] = Keepers(
             {
                 node: partial(_keep_in_group, context, sessions.at(node), group, query)
@@ -132,12 +131,12 @@ def keep_in_groups(
 
 def _look_together(context: Context, keepers: dict[str, Keepers]) -> None:
     for one in keepers.values():
-        one.look(_BEHIND_S)  # While nobody waits for it: nodes catch up, and those that cannot are found.
+        one.look(_BEHIND_S)  # Before commits are paused, let nodes catch up and drop those that cannot.
     at_one_moment(sessions_of(context), {group: one.look for group, one in keepers.items()})
 
 
 def _others(context: Context, cluster: Cluster, stack: ExitStack, count: int) -> dict[str, PrimarySession]:
-    """Sessions like this one at up to so many other nodes, by their names."""
+    """Open sessions with this session's settings on up to `count` other nodes, and return them by node name."""
     told = [statement(context, name, setting) for name, setting in settings(context).items()]
     found: dict[str, PrimarySession] = {}
     for node in cluster.nodes():
@@ -167,13 +166,13 @@ def _keep_there(
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Impatience:
-    """Ends the session at a node that hangs."""
+    """This watchdog entry closes the session on a node that hangs."""
 
     expire: Callable[[], None]
 
 
 def _ask(session: PrimarySession, sql: str, parameters: Parameters = None) -> None:
-    """Run a statement at another node. Raises errors.Error, also if that does not answer."""
+    """Run a statement on another node. Raises errors.Error, also if the node does not answer."""
     impatience = _Impatience(session.close)
     interruption.watchdog.watch(impatience, time.monotonic() + _ANSWER_S)
     try:

@@ -1,8 +1,7 @@
-"""A query is divided into partitions: one for each shard if these can answer it alone, else one for all of it.
+"""This module divides a query into partitions: one per shard if each can answer it alone, or else a single one.
 
-Promises: together they have the rows that the query would give now in this session, each once. Whoever may not run the
-query gets none.
-Leaves to others: the snapshots (`keepers.py`), reading (`reader.py`).
+Together, the partitions contain exactly the rows that the query would return now in this session. They require the same
+privileges as the query. `keepers.py` holds the snapshots, and `reader.py` reads the partitions.
 """
 
 from __future__ import annotations
@@ -52,14 +51,21 @@ COLUMNS = (
     Column("addresses", "VARCHAR[]"),
     Column("tickets", "VARCHAR[]"),
 )
-"""Of a row for each partition. The first three are the same in all; the lists tell who can be asked for it, and how."""
+"""The result has one row per partition.
+
+The first three columns are the same in all rows, and the lists say which nodes serve the partition and how to request
+it.
+"""
 
 _TRIES = 5
 
 
 @dataclass(frozen=True, slots=True)
 class _Partition:
-    """shard: None if it is all of a group, or of the query. tickets: by node, first the one that is to read it."""
+    """This describes one partition.
+
+    `shard` is None if it covers a whole group or query. `tickets` is keyed by node, with the preferred node first.
+    """
 
     shard: int | None
     group: str | None
@@ -70,7 +76,7 @@ _Divided = tuple["pa.Schema", Sequence[_Partition]]
 
 
 def divide(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Open the partitions of a query, and tell them. Raises errors.Error."""
+    """Open the partitions of a query, and return a row for each. Raises errors.Error."""
     catch_up(context)
     statement = Statement(context.as_meant(sql))
     if statement.kind is not StatementKind.QUERY:
@@ -111,7 +117,7 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
 def _by_shards(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
-    """A partition for each shard, or the reason why not. What changes meanwhile makes it begin anew."""
+    """Return a partition for each shard, or the reason why that is impossible. Concurrent changes cause a retry."""
     is_alone = context.connections.transactions.explicit is None
     for left in reversed(range(_TRIES)):
         try:
@@ -129,7 +135,7 @@ def _by_shards(
 
 
 def _sees_more(context: Context, sql: str) -> str | None:
-    """What the session sees that a snapshot of a shard would not, if anything."""
+    """Describe what the session sees that a shard's snapshot would not, or return None."""
     transaction, groups = context.connections.transactions.explicit, context.group_sessions
     if transaction is not None and (
         not transaction.isolation.sees_anew
@@ -158,12 +164,12 @@ def _attempt(
         places = shardwise(sql, parameters, planned, binder)
     if isinstance(places, str):
         return places
-    # As any query, this one waits for definitions that are not committed, and for rows that are changing places.
+    # Like any query, this one waits for uncommitted DDL and for a resharding cutover.
     with closing(_run(context, f"{statement.text}\nLIMIT 0", parameters)) as result:
         schema = result.fetch_record_batch().schema
     try:
         return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
-    except ProgrammingError as error:  # Such as for a column whose name says which database or view it is of.
+    except ProgrammingError as error:  # For example, a column may be qualified with its database or view.
         stack.close()
         return f"a shard rejected the query ({error.message.splitlines()[0]})"
 
@@ -176,7 +182,10 @@ def _kept(
     places: dict[int, int],
     query: tuple[str, Parameters],
 ) -> list[_Partition]:
-    """Have snapshots kept of some places, by the numbers of their shards. tables: those over groups."""
+    """Take snapshots of `places`, which is keyed by shard, and return the partitions.
+
+    `tables` are the distributed ones.
+    """
     if tables:
         groups = groups_for(tables)
         kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
@@ -192,7 +201,7 @@ def _kept(
 
 
 def _tickets(keepers: Keepers, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
-    """By node, from the one whose turn it is."""
+    """Return a ticket for each node, in an order rotated by `turn`."""
     nodes = list(keepers.nodes)
     first = turn % len(nodes)
     return {
@@ -202,7 +211,7 @@ def _tickets(keepers: Keepers, place: int, turn: int, group: str = "") -> dict[s
 
 
 def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters: Parameters) -> _Divided:
-    """Run the query, and keep its rows on this node."""
+    """Run the query, and buffer its rows on this node as a single partition."""
     files, name = registry.new_files(context, stack), registry.new_name()
     with closing(_run(context, statement.text, parameters)) as result:
         schema = result.fetch_record_batch().schema

@@ -1,6 +1,6 @@
-"""A partition is read: from a snapshot in this process, from one in the process of a group, or from a file.
+"""This module reads a partition from a local snapshot, from a snapshot in a group, or from a file.
 
-Promises: the rows come as Arrow, of the types that DuckDB's own client exports, wherever they are from.
+Whatever their source, the rows arrive as Arrow, with the types that DuckDB's own client exports.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Ticket:
-    """Where a partition is kept. place: a shard of the database; None for a file. group, node: if it is kept there."""
+    """A `Ticket` locates a partition.
+
+    `place` is a shard, or None for a file. `group` and `node` are set if a group holds it.
+    """
 
     name: str
     place: int | None = None
@@ -36,12 +39,12 @@ class Ticket:
     node: str = ""
 
     def encode(self) -> str:
-        """As clients have it, to whom it means nothing."""
+        """Return the ticket as a string, which is opaque to clients."""
         return json.dumps(astuple(self))
 
     @classmethod
     def decode(cls, text: str) -> Ticket:
-        """What `encode` was called on. Raises OperationalError."""
+        """Parse the output of `encode`. Raises OperationalError."""
         try:
             told = json.loads(text)
         except (ValueError, RecursionError):
@@ -54,7 +57,7 @@ class Ticket:
 
 @dataclass(frozen=True, slots=True)
 class WholeAnswer:
-    """The rows of a query that is one partition."""
+    """This holds the buffered rows of a query that is a single partition."""
 
     columns: tuple[Column, ...]
     files: RowFiles
@@ -62,7 +65,7 @@ class WholeAnswer:
 
 
 def read(context: Context, ticket: Ticket) -> Result:
-    """The rows of a partition. Raises errors.Error."""
+    """Return the rows of a partition. Raises errors.Error."""
     if context.wants_arrow is None:
         raise NotSupportedError(
             "partitions can only be read in Arrow format", hint="Use `connection.partitions()` to read them."

@@ -1,6 +1,6 @@
-"""What a session keeps for other sessions of its user: snapshots of shards, and rows in files.
+"""This module lets a session share shard snapshots and row files with other sessions of the same user.
 
-Promises: only who knows the name, which cannot be guessed, and is the same user finds it. It ends with the session.
+An entry can be found only by that user and by its unguessable name. It ends with the session that published it.
 """
 
 from __future__ import annotations
@@ -24,29 +24,29 @@ if TYPE_CHECKING:
 Kept = TypeVar("Kept")
 
 MOST = 64
-"""So many sets of partitions and sinks may be open in a session. Who has more has forgotten to close them."""
+"""A session may have this many partition sets and sinks open. More than that indicates a leak."""
 
 
 class Registry:
-    """Of one database. Safe for threads."""
+    """This thread-safe registry holds the published objects of one database."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self.kept: dict[str, object] = {}
 
 
 def new_name() -> str:
-    """One that nobody else has or guesses."""
+    """Return a unique, unguessable name."""
     return secrets.token_hex(16)
 
 
 def users_name(context: Context, name: str) -> str:
-    """A name that means something else for each user, also in a group, which knows no users."""
+    """Qualify a name with the user, so that it is private even in a group, which knows no users."""
     return f"{name} {context.client.identity}"
 
 
 @contextmanager
 def opening(context: Context, name: str) -> Iterator[ExitStack]:
-    """What the block puts on the stack lasts until `close`, in place of what had this name; nothing, if it raises."""
+    """Yield a stack that replaces the entry `name` and stays open until `close`, unless the block raises."""
     close(context, name)
     if len(context.partitions) >= MOST:
         raise OperationalError(
@@ -60,21 +60,21 @@ def opening(context: Context, name: str) -> Iterator[ExitStack]:
 
 
 def close(context: Context, name: str) -> None:
-    """End what the session has opened under a name, if anything."""
+    """Close the session's entry `name`, if it exists."""
     stack = context.partitions.pop(name, None)
     if stack is not None:
         stack.close()
 
 
 def publish(context: Context, stack: ExitStack, name: str, kept: object) -> None:
-    """Have the user's sessions find something until the stack is closed."""
+    """Make an object available to the user's sessions until `stack` is closed."""
     known, key = context.gateway.shared(Registry).kept, users_name(context, name)
     known[key] = kept
     stack.callback(known.pop, key, None)
 
 
 def find(context: Context, name: str, kind: type[Kept]) -> Kept:
-    """What a session of this user has published. Raises OperationalError (55000)."""
+    """Return an object that a session of this user has published. Raises OperationalError (55000)."""
     kept = context.gateway.shared(Registry).kept.get(users_name(context, name))
     if not isinstance(kept, kind):
         raise closed()
@@ -82,7 +82,7 @@ def find(context: Context, name: str, kind: type[Kept]) -> Kept:
 
 
 def new_files(context: Context, stack: ExitStack) -> RowFiles:
-    """A directory for rows, until the stack is closed. Raises OperationalError."""
+    """Create a directory for row files, which is removed when `stack` is closed. Raises OperationalError."""
     try:
         directory = Path(tempfile.mkdtemp(prefix="partitions-", dir=context.gateway.scratch.path))
     except OSError as error:

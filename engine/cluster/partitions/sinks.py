@@ -1,8 +1,7 @@
-"""Rows that many writers bring for one table. They wait in files on this node, until one statement inserts them.
+"""A sink stages the rows of many writers in files on this node, until one statement inserts them into a table.
 
-A writer gets a receipt for what it has brought, and only rows whose receipts are shown go into the table. So a task
-that is run twice does no harm, and no writer holds a lock for which another one could wait.
-Promises: all rows of these receipts are inserted, or none.
+Each writer gets a receipt for its rows, and the commit atomically inserts the rows of the receipts that it is given. A
+task that runs twice therefore does no harm, and no writer holds a lock that another could wait for.
 """
 
 from __future__ import annotations
@@ -54,19 +53,19 @@ _WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
 
 @dataclass(frozen=True, slots=True)
 class _Sink:
-    """insert: the statement that reads its rows as HANDED_IN."""
+    """This is an open sink. The statement `insert` reads its rows as HANDED_IN."""
 
     insert: str
     files: RowFiles
 
 
 def open_sink(context: Context, named: str, on_conflict: str) -> Result:
-    """Open one for a table, named as in SQL, if the session may insert into that. Raises errors.Error."""
+    """Open a sink for a table, named in SQL syntax, if the session may insert into it. Raises errors.Error."""
     if on_conflict not in _INSERTS:
         raise malformed()
     catch_up(context)
     table = _table(context, named)
-    # In full: a temporary table that comes later must not get the rows.
+    # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
     insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(HANDED_IN)}"
     permission.admit(context, Statement(insert))
@@ -81,7 +80,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
 
 
 def _table(context: Context, named: str) -> Table:
-    """That which a name means in the session. Raises ProgrammingError."""
+    """Resolve a table name in the session. Raises ProgrammingError."""
     lexemes = significant(named)
     found = name_at(lexemes, 0) if lexemes else None
     if found is None or found[1] != len(lexemes):
@@ -105,7 +104,7 @@ def _table(context: Context, named: str) -> Table:
 
 
 def write(context: Context, name: str) -> Result:
-    """Keep the rows that were handed in, and give a receipt for them. Raises errors.Error."""
+    """Stage the rows that the client has sent, and return a receipt for them. Raises errors.Error."""
     sink = registry.find(context, name, _Sink)
     opening = Opening(context.connections.gateway, f"FROM {quote_identifier(HANDED_IN)}", None, None, exactly)
     opening.run()
@@ -122,7 +121,7 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
     if name not in context.partitions:
         raise closed()
     sink = registry.find(context, name, _Sink)
-    # Writers that infer types from their values do not all find the same.
+    # Writers that infer types from their values may arrive at different schemas.
     by_schema: dict[bytes, tuple[pa.Schema, list[str]]] = {}
     for receipt in dict.fromkeys(receipts):
         schema = sink.files.schema(receipt)

@@ -1,9 +1,10 @@
-"""Snapshots of shards in this process, on which any session of their user can run one query, as often as it likes.
+"""This module holds snapshots of local shards, on which any session of their user can run one query repeatedly.
 
-A snapshot is a transaction of DuckDB's, which no two connections share, and which an error or an interrupt ends. So
-each shard has a few of the same moment: for readers that come at once, and for those that come after a mishap.
-Promises: whatever is committed or defined later, every read gives the same rows, or fails.
-Leaves to others: which query (`planner/shardwise.py`), that other nodes have the same moment (`keepers.py`).
+A snapshot is a DuckDB transaction, which connections cannot share and which an error or an interrupt ends. So each
+shard has several identical ones, for concurrent readers and for retries. Regardless of later commits and DDL, every
+read returns the same rows or fails.
+
+`planner/shardwise.py` checks the query, and `keepers.py` makes the snapshots of different nodes consistent.
 """
 
 from __future__ import annotations
@@ -31,16 +32,16 @@ if TYPE_CHECKING:
     from ...executor.context import Context
 
 WHOLE = -2
-"""In the place of a shard: all of this database, which is a group."""
+"""This shard number stands for the whole database of a group."""
 COPIES = 3
 _KEEP_TIME_ZONE = "SET SESSION TimeZone = system.main.current_setting('TimeZone')"
 CATCH_UP_S = 0.4
 _PATIENCE_S = 1.0
-"""A reader that is told to stop mostly does so with its next batch. Interrupting it would cost the snapshot."""
+"""A canceled reader gets this long to stop at its next batch, because interrupting it would lose the snapshot."""
 
 
 class DefinitionsChangedError(SerializationError):
-    """The catalog is not that by which the query was taken apart."""
+    """The catalog has changed since the query was divided into partitions."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -49,7 +50,7 @@ class DefinitionsChangedError(SerializationError):
 
 
 class Snapshots:
-    """Those for one query. Safe for threads."""
+    """This thread-safe pool holds the snapshots for one query."""
 
     def __init__(self, sql: str, parameters: Parameters) -> None:
         self._sql = sql
@@ -60,7 +61,7 @@ class Snapshots:
         self._in_use: dict[duck.Connection, int] = {}
 
     def take(self, context: Context, places: Collection[int]) -> None:
-        """Have the snapshots show what is committed now, with the settings of a session. Raises errors.Error."""
+        """Take snapshots of the latest commits, with the session's settings. Raises errors.Error."""
         transactions = context.gateway.transactions
         self._generation = transactions.supervisor.generation
         for place in places:
@@ -74,12 +75,12 @@ class Snapshots:
                     duck.begin(connection)
                     look(connection, list(transactions.stores) if place == WHOLE else [place])
         for connection in chain.from_iterable(self._free.values()):
-            # The gateway's views, macros and types have a snapshot of their own, which begins with a look, too.
+            # The gateway's views, macros and types have a snapshot of their own, which also begins on first access.
             duck.rows(connection, f"DESCRIBE {self._sql}", self._parameters)
             duck.execute(connection, _KEEP_TIME_ZONE)
 
     def read(self, context: Context, place: int) -> Result:
-        """The rows of the query on one shard, as Arrow. Raises errors.Error."""
+        """Return the query's rows on one shard, as Arrow. Raises errors.Error."""
         if context.gateway.transactions.supervisor.generation != self._generation:
             raise OperationalError(
                 "the snapshot of the partition is no longer available: DuckDB was restarted",
@@ -98,7 +99,7 @@ class Snapshots:
             return passed_on(opening.result(), stack)
 
     def close(self) -> None:
-        """Nobody begins to read any more; who is reading may finish."""
+        """Refuse new reads. Reads in progress may finish."""
         with self._lock:
             free, self._free = self._free, {}
         for copies in free.values():
@@ -142,7 +143,7 @@ class Snapshots:
 
 
 class _Stopping:
-    """Called again and again while a statement has not noticed that it must stop."""
+    """This callback is called repeatedly until a canceled statement stops, and interrupts it after a grace period."""
 
     def __init__(self, connection: duck.Connection) -> None:
         self._connection: duck.Connection | None = connection
@@ -156,7 +157,7 @@ class _Stopping:
                 duck.interrupt(self._connection)
 
     def end(self) -> None:
-        """The connection is about to be somebody else's."""
+        """Stop interrupting the connection, which is about to be reused."""
         with self._lock:
             self._connection = None
 
@@ -169,9 +170,9 @@ def keep(
     query: tuple[str, Parameters],
     catalog_version: int | None,
 ) -> None:
-    """Publish snapshots of all that is committed, on whichever node. Raises errors.Error.
+    """Take and publish snapshots that include every commit, even on a replica. Raises errors.Error.
 
-    catalog_version: that which says what is at these places; None in a group, for which its client looks.
+    `catalog_version` is the version that `places` refers to. It is None in a group, where the coordinator checks it.
     """
     gateway = context.gateway
     if gateway.cluster is not None:
@@ -188,9 +189,9 @@ def keep(
 
 
 def passed_on(result: Result, stack: ExitStack) -> Result:
-    """A result that comes as Arrow, as one that streams in this session; the stack is closed behind its last row."""
+    """Wrap an Arrow result so that it streams in this session, and close `stack` after its last row."""
     stack.callback(result.close)
     schema = result.fetch_record_batch().schema
-    # The session takes the connection of a result for one of its own, so it is told of none that others share.
+    # The session treats a result's connection as its own, so the shared connection is hidden from it.
     rows = ArrowRows(schema, result.batches(), stack.pop_all().close, waits=True)
     return Result(result.columns, "SELECT", arrow=rows)

@@ -1,4 +1,4 @@
-"""What the statements about partitions do (`parser/partitions.py`). They are for `dbapi`, and for other nodes."""
+"""This module executes the partition statements (`parser/partitions.py`), which `dbapi` and other nodes send."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from ...executor.context import Context
 
 _KEPT = "kept for another node"
-"""Its session has one set of snapshots at a time."""
+"""The name is fixed, because another node's session has only one set of snapshots at a time."""
 
 
 def run(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run one of them. Raises errors.Error."""
+    """Run a partition statement. Raises errors.Error."""
     if context.client.protocol not in (EMBEDDED, "lines"):
         raise NotSupportedError(
             "partitions and sinks require the line protocol",
@@ -50,7 +50,7 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
 def _keep(
     context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
 ) -> None:
-    if not context.client.node:  # Only that node has looked at the rights, and at what the query is.
+    if not context.client.node:  # Only the requesting node checks the privileges and the query.
         raise ProgrammingError(
             "only another node can request that snapshots be retained",
             sqlstate="42501",

@@ -1,4 +1,4 @@
-"""A query with the queries of views in the place of their names, so that shards can run it."""
+"""This module inlines views into a query, so that shards can run it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from ...sharding import SpreadStrategy
 from ...types import quote_identifier
 
 _DEEPEST = 32
-"""So many views may read each other."""
+"""Views are inlined up to this nesting depth."""
 
 
 def with_all_views(context: Context, query: Statement) -> Statement:
-    """A query without the names of any views of the database."""
+    """Return a query with all permanent views inlined."""
     catalog = context.gateway.catalog
     views = {
         one.key[1:]: one

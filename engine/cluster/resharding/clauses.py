@@ -1,7 +1,7 @@
-"""The layout that ALTER TABLE asks for by the clauses of CREATE TABLE. What they do not say stays as it is.
+"""This module computes the layout that the sharding clauses of ALTER TABLE request. Unspecified parts are kept.
 
-Promises: a layout that comes out keeps every key and constraint of its tables; any other is refused with the reason.
-Leaves to others: what the clauses mean (`commands/ddl/shape.py`), whether all rows have a place (`planning.py`).
+A layout that cannot preserve every key and constraint of its tables is rejected with the reason.
+`commands/ddl/shape.py` interprets the clauses, and `planning.py` checks that every row has a shard.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ if TYPE_CHECKING:
     from .sites import Sites
 
 _COUNTED = ("hash", "consistent hash", "spread")
-"""Strategies whose shards are alike, and only counted."""
+"""These strategies define their shards by a count alone."""
 
 
 def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
-    """The layout that clauses give tables. is_new: as `Request` has it. Raises errors.Error."""
+    """Return the layout that results from applying `clause`. See `Request` for `is_new`. Raises errors.Error."""
     gateway = sites.context.gateway
     if clause.replication or clause.sort_key:
         name = "REPLICATION" if clause.replication else "SORTED BY"
@@ -72,14 +72,14 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
 
 
 def _check_plain(plan: planning.Plan) -> None:
-    """Raise NotSupportedError unless a table can be copied without all that is defined for it."""
+    """Raise NotSupportedError unless a table can be copied as plain columns and rows."""
     table, *others = plan.source.tables
     if others or plan.blueprints[0].generated:
         raise NotSupportedError(f'table "{table.name}" has generated columns or a foreign key')
 
 
 def movable(sites: Sites, wanted: Layout) -> Layout:
-    """A layout with each table behind those that it refers to. Raises NotSupportedError if they cannot move."""
+    """Order a layout's tables with referenced tables first. Raises NotSupportedError if they cannot be moved."""
     catalog = sites.context.gateway.catalog
     current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     layouts.check_unlinked(sites.context.gateway, current)
@@ -100,7 +100,7 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
 
 
 def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strategy:
-    """That of the first table."""
+    """Return the new sharding strategy of the plan's first table."""
     context, clause, current = sites.context, create.clause, plan.source
     table, blueprint, groups = current.tables[0], plan.shadows[0], create.clause.groups
     indexed = (
@@ -134,7 +134,7 @@ def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strateg
 
 
 def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
-    """Of a strategy that only counts them; None for the database's default."""
+    """Return the number of parts for a count-based strategy, or None for the database's default."""
     current, groups = layouts.strategy_of(plan.source), clause.groups
     if not groups:
         is_told = clause.shards is not None or current.kind == "reference" or plan.target.is_bare
@@ -149,7 +149,7 @@ def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
 def _places(
     gateway: Gateway, current: Layout, strategy: Strategy, clause: ShardClause, groups: Sequence[str]
 ) -> Sequence[str]:
-    """The group of each part."""
+    """Return the group of each part."""
     if not groups or strategy.kind == "reference":
         return groups
     if clause.colocate_with is not None:
@@ -164,7 +164,7 @@ def _places(
 
 
 def _other(gateway: Gateway, clause: ShardClause) -> Table:
-    """The table that COLOCATE WITH names. Raises ProgrammingError (42P01)."""
+    """Return the table that COLOCATE WITH names. Raises ProgrammingError (42P01)."""
     name = clause.colocate_with or ()
     other = gateway.find_listed(name)
     if other is None:
@@ -193,7 +193,7 @@ def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> Programmi
 
 
 def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> None:
-    """Tables go along by their own keys, so the first must keep its own."""
+    """Reject a new shard key if other tables move along, since they keep their own keys."""
     first, *others = plan.source.tables
     if others and strategy.key != first.strategy.key:
         raise NotSupportedError(

@@ -1,6 +1,6 @@
-"""Finds where tables and their shadows differ, by digests of buckets that each site makes of its own rows.
+"""This module finds differences between tables and their shadows by comparing per-bucket digests.
 
-Leaves to others: the digests (`site/routes.py`), what is done about a difference (`protocol/rules.py`).
+Each site computes the digests of its own rows (`site/routes.py`), and `protocol/rules.py` repairs the differences.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ _DIFFERING = """
     FROM digests GROUP BY bucket
     HAVING system.main.sum(side * rows) <> 0 OR system.main.sum(side * digest::HUGEINT) % 18446744073709551616 <> 0
 """
-"""The buckets whose two sides differ, each with the rows of the larger one."""
+"""This query returns the buckets whose two sides differ, each with the row count of its larger side."""
 
 
 def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
-    """As `steps.Compare`. scope: as sites take it. Raises errors.Error."""
+    """Return the row count of each differing bucket (`steps.Compare`). `scope` is serialized. Raises errors.Error."""
 
     def digests(asked: Sequence[str], *, of_shadows: bool) -> list[bytes]:
         return [stream for site in asked for stream in sites.ask(site, "digests", scope, bits, of_shadows)]

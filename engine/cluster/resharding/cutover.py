@@ -1,7 +1,7 @@
-"""The switch, as the home's catalog has it: decided, made by all sites, concluded.
+"""This module switches to the new layout: it records the decision, applies it at all sites, and concludes it.
 
-Promises: one change of the catalog decides it. Where nothing is left to do then, that change concludes it, too.
-Leaves to others: when it may be decided (`protocol/rules.py`), what a site does (`site/`).
+A single change of the metadata group's catalog is the decision. If nothing else remains to be done, that change also
+concludes the switch. `protocol/rules.py` determines when to decide, and `site/` does each site's part.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
-    """Raise errors.Error if the shadows lack something that the tables have got, such as an index."""
+    """Raise errors.Error if the tables' schema no longer matches their shadows, as after CREATE INDEX."""
     catalog = sites.context.gateway.catalog
     if catalog.version == sites.checked_version:
         return
@@ -48,7 +48,7 @@ def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
 
 
 def decide(sites: Sites, task: Task, plan: Plan) -> Task:
-    """As `steps.Decide`. The caller holds HOME's fence. Raises errors.Error."""
+    """Record the decision to switch (`steps.Decide`). The caller holds HOME's fence. Raises errors.Error."""
     gateway = sites.context.gateway
     check_definitions(sites, task, plan)
     before = gateway.catalog
@@ -70,7 +70,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     try:
         gateway.catalogs.publish(catalog.with_resharding(catalog.resharding.with_task(now)))
     except Error as error:
-        if not error.outcome_known:  # Whoever writes by the old layout now might be lost.
+        if not error.outcome_known:  # Further writes to the old layout might be lost.
             closed = before.resharding.with_shadow(replace(shadow, is_closed=True))
             gateway.catalogs.adopt(before.with_resharding(closed))
         raise
@@ -79,7 +79,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
 
 
 def finish(sites: Sites, task: Task) -> None:
-    """Have all sites make a switch that is decided, and conclude it. Raises errors.Error."""
+    """Apply a decided switch at all sites, and conclude it. Raises errors.Error."""
     catalog = sites.context.gateway.catalog
     layout, shadow = layouts.layout_of(catalog, task.names), catalog.resharding.shadow(task.number)
     sites.epoch = 0 if shadow is None else shadow.epoch
@@ -103,7 +103,8 @@ def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
 
 
 def _learn_definitions(sites: Sites, task: Task) -> None:
-    """Have the catalog tell them in the words of the groups, which is how it knows whether one has made a change."""
+    """Copy the groups' own DDL text into the catalog, where it serves to detect whether a group has applied a change.
+    """
     gateway = sites.context.gateway
     for name in task.names:
         one = gateway.catalog.grouped.get(name)
@@ -112,7 +113,7 @@ def _learn_definitions(sites: Sites, task: Task) -> None:
 
 
 def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:
-    """As `shadows.open_swapped` takes them."""
+    """Return the conditions for rows that a site must delete from retained shards, for `shadows.open_swapped`."""
     groups = layouts.groups_in(layout)
     return [
         (
@@ -125,7 +126,7 @@ def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list
 
 
 def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> Catalog:
-    """A catalog that has the tables over the groups of the plan, or over none."""
+    """Return a catalog in which the tables are distributed over the plan's target groups, if it has any."""
     for wanted, blueprint in zip(plan.target.tables, plan.shadows, strict=True):
         table = before.table_of(wanted.key)  # Its keys may have changed since the plan was made.
         one = catalog.grouped.get(table.key)

@@ -1,4 +1,4 @@
-"""Layouts as a task sees them: rows in places, each a shard of the home database or a group."""
+"""This module has helpers for layouts. A layout assigns rows to *places*, which are local shards or groups."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from ...sharding import Strategy
 
 _DEALT = "system.main.hash(rowid)"
-"""What places a row that has no key: where it was before says nothing of where it is wanted."""
+"""This expression places the rows of a table without a shard key, independently of their previous shard."""
 
 
 def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
-    """That which tables have now. Raises ProgrammingError (42P01) if one is gone."""
+    """Return the current layout of tables. Raises ProgrammingError (42P01) if one no longer exists."""
     tables: list[Table] = []
     groups: tuple[str, ...] = ()
     for name in names:
@@ -39,7 +39,7 @@ def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
 
 
 def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
-    """That of tables and of all that DuckDB's foreign keys link to them, the first one first. Raises errors.Error."""
+    """Return the layout of `names`, followed by all tables linked by DuckDB's foreign keys. Raises errors.Error."""
     linked = list(names)
     for name in linked:
         table = gateway.catalog.table(*name)
@@ -49,7 +49,7 @@ def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
 
 
 def check_unlinked(gateway: Gateway, layout: Layout) -> None:
-    """Raise NotSupportedError if a foreign key links its tables to others, and DuckDB keeps it."""
+    """Raise NotSupportedError if a foreign key enforced by DuckDB links the layout to other tables."""
     others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
         raise held_by_key(
@@ -59,7 +59,7 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if tables would lose keys that duckraft keeps, by being copied bare."""
+    """Raise NotSupportedError if a copy without constraints would lose keys that duckraft enforces."""
     for one in wanted.tables:
         table = gateway.catalog.listed_table(*one.key)
         if table is None or not wanted.is_bare:
@@ -75,7 +75,7 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
 
 
 def held_by_key(table: Table, why: str) -> NotSupportedError:
-    """That a foreign key keeps a table where it is."""
+    """Return the error for a foreign key that prevents resharding a table."""
     return NotSupportedError(
         f'cannot reshard table "{table.name}": a foreign key {why}',
         hint="Drop the foreign key first.",
@@ -83,27 +83,27 @@ def held_by_key(table: Table, why: str) -> NotSupportedError:
 
 
 def strategy_of(layout: Layout) -> Strategy:
-    """The one that all its tables have."""
+    """Return the sharding strategy that the layout's tables share."""
     return layout.tables[0].strategy
 
 
 def groups_in(layout: Layout) -> tuple[str, ...]:
-    """Its groups, each once: its places, if it has any."""
+    """Return the layout's distinct groups. If there are any, they are its places."""
     return tuple(dict.fromkeys(layout.groups))
 
 
 def sites_of(layout: Layout) -> tuple[str, ...]:
-    """The databases that have its rows."""
+    """Return the databases that store the layout's rows."""
     return groups_in(layout) or (HOME,)
 
 
 def place_count(layout: Layout) -> int:
-    """How many places it has."""
+    """Return the layout's number of groups, or of shards if it is local."""
     return len(groups_in(layout)) or strategy_of(layout).shard_count
 
 
 def place_sql(layout: Layout, table: Table) -> str:
-    """The place of a row of one of its tables, as an expression; 0 where all places have all rows."""
+    """Return an SQL expression for the place of a row of `table`. It is 0 for a reference table."""
     groups, strategy = groups_in(layout), table.strategy
     if table.is_reference:
         return "0"
@@ -113,19 +113,19 @@ def place_sql(layout: Layout, table: Table) -> str:
 
 
 def shard_in_group_sql(strategy: Strategy) -> str:
-    """The shard that a row has inside of its group, whose strategy this is."""
+    """Return an SQL expression for a row's shard within a group that uses `strategy`."""
     return shard_sql(strategy, strategy.shard_count, f"({_DEALT} >> 32)")
 
 
 def shard_sql(strategy: Strategy, count: int, dealt: str) -> str:
-    """One of so many shards: by the key, or by a number if there is none."""
+    """Return an SQL expression for a row's shard: by its key, or `dealt` modulo `count` if there is no key."""
     if not strategy.key:
         return f"({dealt} % {count})::INTEGER"
     return f"({strategy.shard_sql([quote_identifier(column.name) for column in strategy.key])})"
 
 
 def has_same_key(one: Layout, other: Layout) -> bool:
-    """Whether they differ in no more than how the keys are shared out."""
+    """Return whether two layouts have the same shard keys and kinds of strategy."""
     return all(
         (first.strategy.kind, first.strategy.key) == (second.strategy.kind, second.strategy.key)
         for first, second in zip(one.tables, other.tables, strict=True)
@@ -133,7 +133,7 @@ def has_same_key(one: Layout, other: Layout) -> bool:
 
 
 def is_same(wanted: Layout, current: Layout) -> bool:
-    """Whether nothing is to be done, as far as the home's catalog tells."""
+    """Return whether two layouts are equal, as far as the metadata group's catalog shows."""
     return (
         has_same_key(wanted, current)
         and strategy_of(wanted).to_json() == strategy_of(current).to_json()
@@ -143,7 +143,7 @@ def is_same(wanted: Layout, current: Layout) -> bool:
 
 
 def colocated_with(catalog: Catalog, name: TableKey) -> list[TableKey]:
-    """A table, and behind it those whose equal keys are where its own are."""
+    """Return a table, followed by the tables that are co-located with it."""
     layout = layout_of(catalog, [name])
     table = layout.tables[0]
     if not layout.groups:
@@ -154,7 +154,7 @@ def colocated_with(catalog: Catalog, name: TableKey) -> list[TableKey]:
 
 
 def clause(layout: Layout) -> str:
-    """It as CREATE TABLE would say it."""
+    """Describe a layout in the syntax of CREATE TABLE."""
     table = layout.tables[0]
     if not layout.groups:
         return table.strategy.clause()

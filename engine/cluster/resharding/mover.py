@@ -1,8 +1,9 @@
-"""Carries out what the rules of a move ask, for one attempt of a task; and fills the shadows before they are compared.
+"""This module runs one attempt of a task: it backfills the shadows and performs the steps of the protocol.
 
-Promises: while clients are at work and the machine of a site has little room, the copy rests so that it takes `SHARE`
-of a processor. It never rests, and heeds nobody, behind a fence.
-Leaves to others: the rules (`protocol/rules.py`), the attempts (`runner.py`), the decision (`cutover.py`).
+While clients are active and a site's machine has little idle CPU, the copy is throttled to `SHARE` of one CPU. While it
+holds a fence, it neither sleeps nor checks for pause or cancel requests.
+
+The protocol is in `protocol/rules.py`, retries are in `runner.py`, and the decision is in `cutover.py`.
 """
 
 from __future__ import annotations
@@ -31,18 +32,24 @@ if TYPE_CHECKING:
     from .sites import Sites
 
 SHARE = 0.15
-"""Replicas take as much again, each. By the time that passes instead, a busy machine would throttle a task twice."""
+"""A throttled task uses this share of one CPU, and each replica as much again.
+
+It is measured in CPU time, because by elapsed time a busy machine would throttle a task twice.
+"""
 FENCE_S = 0.15
-"""How long a fence waits for open transactions at first; so long those wait that begin meanwhile."""
+"""A fence initially waits this long for open transactions. New transactions are blocked meanwhile."""
 _PATIENT_ROUNDS, _FENCE_MAX_S = 4, 5.0
-"""After each so many rounds in vain it waits twice as long, up to this: transactions may overlap for ever."""
+"""The wait doubles after this many failed rounds, up to the maximum, because transactions may overlap forever."""
 _SPREAD_S = 0.1
-"""For the nodes to hear that the tables are closed."""
+"""The nodes get this long to learn that the tables are closed."""
 _SAVE_S = 1.0
 
 
 class Mover:
-    """Used by the thread of the task. rest: waits for so many seconds; raises SteeredError if the attempt is to end."""
+    """A `Mover` moves a task's rows, in the task's thread.
+
+    `rest` sleeps for the given seconds, and raises SteeredError if the attempt must end.
+    """
 
     def __init__(self, sites: Sites, task: Task, plan: Plan, rest: Callable[[float], object]) -> None:
         self.task = task
@@ -52,20 +59,20 @@ class Mover:
         self._plan = plan
         self._rest = rest
         self._fence: ExitStack | None = None
-        """What is held for HOME's."""
+        """This holds the locks of HOME's fence."""
         self._fenced_at = 0.0
         self._rounds = 0
-        """Of fences, in vain."""
+        """This counts the failed attempts to fence."""
 
     def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
-        """Ask what rules ask, to their end. Raises errors.Error."""
+        """Run a sequence of protocol steps to its end. Raises errors.Error."""
         try:
             return carry_out(rules, self._ask)
         finally:
             self._let_go()
 
     def fill(self) -> None:
-        """Copy the rows that are there, from where the task has come to. Raises errors.Error."""
+        """Backfill the existing rows, resuming from the task's saved progress. Raises errors.Error."""
         plan, progress = self._plan, self.task.progress
         parts = [
             (site, leg, shard)
@@ -91,18 +98,18 @@ class Mover:
 
     @contextmanager
     def throttled(self) -> Iterator[None]:
-        """Rest behind some work, if others need the nodes. Raises SteeredError."""
+        """Sleep after the block if clients need the CPU. Raises SteeredError."""
         begun_at, worked_s = time.monotonic(), self._sites.worked_s
         yield
         due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
         self._rest(due_at - time.monotonic() if self._sites.are_needed else 0.0)
 
     def change(self, **fields: Any) -> None:
-        """Have the catalog say something else of the task. Raises errors.Error."""
+        """Update fields of the task in the catalog. Raises errors.Error."""
         self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
 
     def _fill_piece(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
-        """parts: (site, leg, shard) of those that are left."""
+        """Copy one piece and return the new progress. `parts` lists the remaining (site, leg, shard) triples."""
         site, leg, _ = parts[0]
         shards = [shard for *where, shard in parts if where == [site, leg]]
         at = (progress.part, progress.row, progress.end)
@@ -114,7 +121,7 @@ class Mover:
         return replace(progress, rows_done=done, part=part, row=row, end=end)
 
     def _for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Those that are for a site, each with the number of its shard there as its cell."""
+        """Return the pieces destined for a site, with each `cell` converted to that site's shard number."""
         if site == HOME or self._plan.target.tables[0].is_reference:
             return list(pieces)
         shards = self._plan.strategy_in_groups(0).shard_count
@@ -123,7 +130,7 @@ class Mover:
         return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
 
     def _of(self, site: str, scope: steps.Scope) -> steps.Scope:
-        """A scope with only those keys that a source can have: one that has none need not be asked behind a fence."""
+        """Narrow a scope to the keys that a source can have, so that a source without any is skipped during a fence."""
         if site == HOME or scope.keys is None:
             return scope
         source = self._plan.source
@@ -183,11 +190,11 @@ class Mover:
         return not in_the_way
 
     def _fence_home(self, timeout_s: float) -> str:
-        """Gives who is in the way, or an empty text."""
+        """Try to fence the metadata group. Return a description of the blocker, or "" on success."""
         cutover.check_definitions(self._sites, self.task, self._plan)
         if self._rounds and self._plan.source.groups:
-            # A transaction that has changed one group and meets the fence of another would keep the first from being
-            # fenced. So let none begin, and those end that have.
+            # A transaction that has written to one group and waits at another's fence would keep the first from being
+            # fenced. So block new transactions, and drain the open ones.
             self._sites.ask(HOME, "close")
             time.sleep(_SPREAD_S)
             for group in self.move.groups:
@@ -198,7 +205,8 @@ class Mover:
             self._sites.context.connections.transactions.session,
         )
         with ExitStack() as held:
-            held.enter_context(changing_catalog(self._gateway))  # First: an export has it for long.
+            # Take this lock first, since an export holds it for a long time.
+            held.enter_context(changing_catalog(self._gateway))
             if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
                 return "another task is switching"
             if self._gateway.catalog.uncommitted is not None:

@@ -1,7 +1,7 @@
-"""Layouts that differ from another one in a few parts: a bound more or less, entries elsewhere, parts in other groups.
+"""This module derives layouts by small edits: changing range bounds, or moving directory entries or parts.
 
-A *part* is what a strategy calls a shard. In the home database it is one; a group has any number of them.
-Promises: as few parts change their group as can be. Nothing here asks a database.
+A *part* is what a strategy calls a shard. In a local table it is one shard, whereas a group can hold any number of
+parts. As few parts as possible change their group. Nothing here queries a database.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def with_strategy(layout: Layout, strategy: Strategy, groups: Sequence[str] = ()) -> Layout:
-    """The tables of a layout with the strategy of the first, the others by their own keys, and in no files yet."""
+    """Return a layout with a new strategy and no placements yet. Tables after the first keep their own key columns."""
     first, *others = layout.tables
     tables = [replace(first, strategy=strategy, placements=())]
     for table in others:
@@ -32,7 +32,7 @@ def with_strategy(layout: Layout, strategy: Strategy, groups: Sequence[str] = ()
 
 
 def ranges_of(layout: Layout) -> RangeStrategy:
-    """Its strategy. Raises ProgrammingError (42P17) if that is another."""
+    """Return a layout's range strategy. Raises ProgrammingError (42P17) for any other strategy."""
     strategy = strategy_of(layout)
     if not isinstance(strategy, RangeStrategy):
         raise _lacks(layout, "bounds", "RANGE")
@@ -40,7 +40,7 @@ def ranges_of(layout: Layout) -> RangeStrategy:
 
 
 def directory_of(layout: Layout) -> DirectoryStrategy:
-    """Its strategy. Raises ProgrammingError (42P17) if that is another."""
+    """Return a layout's directory strategy. Raises ProgrammingError (42P17) for any other strategy."""
     strategy = strategy_of(layout)
     if not isinstance(strategy, DirectoryStrategy):
         raise _lacks(layout, "entries", "DIRECTORY")
@@ -48,15 +48,15 @@ def directory_of(layout: Layout) -> DirectoryStrategy:
 
 
 def bound_at(ranges: RangeStrategy, bound: Sequence[Value]) -> int | None:
-    """The number of the part that ends with a bound; None if there is no such bound."""
+    """Return the number of the part that ends at `bound`, or None if there is no such bound."""
     point = RangeStrategy(ranges.key, (tuple(bound),), has_maxvalue=True).points[0]
     return ranges.points.index(point) if point in ranges.points else None
 
 
 def with_bound(layout: Layout, bound: Sequence[Value], group: str = "") -> Layout:
-    """One range is cut in two, or one follows the last. group: where the upper one goes, if elsewhere.
+    """Split a range at `bound`, or append a range. The upper range goes to `group`, if given.
 
-    Raises ProgrammingError (42P17) if the bound is there already, and nothing goes elsewhere.
+    Raises ProgrammingError (42P17) if the bound already exists and nothing moves.
     """
     ranges, groups = ranges_of(layout), list(layout.groups)
     if (below := bound_at(ranges, bound)) is not None:
@@ -74,7 +74,7 @@ def with_bound(layout: Layout, bound: Sequence[Value], group: str = "") -> Layou
 
 
 def without_bound(layout: Layout, number: int) -> Layout:
-    """A range takes in the next one; if there is none, it goes."""
+    """Merge a range with the next one, or drop it if it is the last."""
     ranges, groups = ranges_of(layout), list(layout.groups)
     if groups:
         del groups[min(number + 1, len(groups) - 1)]
@@ -83,14 +83,14 @@ def without_bound(layout: Layout, number: int) -> Layout:
 
 
 def with_moved_bound(layout: Layout, number: int, bound: Sequence[Value]) -> Layout:
-    """Raises ProgrammingError (42P17) unless the new bound lies between the neighbours of the old one."""
+    """Move a range bound. Raises ProgrammingError (42P17) unless it stays between its neighbors."""
     ranges = ranges_of(layout)
     bounds = (*ranges.bounds[:number], tuple(bound), *ranges.bounds[number + 1 :])
     return with_strategy(layout, replace(ranges, bounds=bounds), layout.groups)
 
 
 def with_entries(layout: Layout, values: Sequence[Value], part: int, group: str = "") -> Layout:
-    """A directory has these values in a part, which may be the one behind its last: in this group, if it has groups."""
+    """Assign directory values to `part`. That may be a new last part, which goes to `group` in a distributed table."""
     directory = directory_of(layout)
     added = DirectoryStrategy(directory.key, part + 1, tuple((value, part) for value in values))
     others = [
@@ -106,7 +106,7 @@ def with_entries(layout: Layout, values: Sequence[Value], part: int, group: str 
 
 
 def with_merged_entries(layout: Layout, kept: int, gone: int) -> Layout:
-    """A part of a directory gets all that another one has; those behind that one move up."""
+    """Merge the directory part `gone` into `kept`, and renumber the later parts."""
     directory = directory_of(layout)
 
     def number(part: int) -> int:
@@ -123,15 +123,15 @@ def with_merged_entries(layout: Layout, kept: int, gone: int) -> Layout:
 
 
 def in_group(layout: Layout, parts: Sequence[int], group: str) -> Layout:
-    """These parts are in a group."""
+    """Return the layout with `parts` moved to `group`."""
     groups = [group if part in parts else known for part, known in enumerate(layout.groups)]
     return with_strategy(layout, strategy_of(layout), groups)
 
 
 def shared_out(before: Sequence[str], groups: Sequence[str]) -> list[str]:
-    """The group of each of parts that are alike, so that all of `groups` have as many, give or take one.
+    """Reassign equal-sized parts so that all `groups` have the same number, give or take one.
 
-    Those that a group gives away are spread over all that it has: its own shards are ranges of the same hash.
+    A group gives up evenly spaced parts, because its own shards are ranges of the same hash.
     """
     held = {group: [part for part, known in enumerate(before) if known == group] for group in groups}
     share, rest = divmod(len(before), len(groups))
@@ -150,7 +150,7 @@ def shared_out(before: Sequence[str], groups: Sequence[str]) -> list[str]:
 
 
 def evened(before: Sequence[str], groups: Sequence[str], rows: Sequence[int]) -> list[str]:
-    """The group of each of parts that have so many rows: only `groups` have any, and no move of one evens them much."""
+    """Assign parts of the sizes in `rows` to `groups`, until no single move improves the balance much."""
     after = list(before)
 
     def load(group: str) -> int:

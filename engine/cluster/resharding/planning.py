@@ -1,9 +1,10 @@
-"""What a change of layout takes: which rows travel, which shards can stay as they are, and how long it will last.
+"""This module plans a layout change: which rows move, which shards stay in place, and how long it will take.
 
-A shard or a group is *kept* if no row comes to it and few leave: these are deleted in the switch, while statements
-wait. All others are written anew. That goes by the rows that are there now; a site refuses the first that comes later
-and does not fit, and the task is planned again.
-Leaves to others: which layout is wanted (`requested_layouts.py`), carrying it out (`mover.py`).
+A shard or group is retained (`Kept`) if it receives no rows and loses only a few, which are deleted during the switch
+while statements wait. All others are rewritten. The plan is based on the current rows. If a later row does not fit it,
+the site rejects the step and the task is replanned.
+
+`requested_layouts.py` chooses the layout, and `mover.py` executes the plan.
 """
 
 from __future__ import annotations
@@ -25,21 +26,22 @@ from .site.routes import Leg, Route, placeless
 from .sites import Sites
 
 TRIM_S = 0.25
-"""For so long statements may wait while rows are deleted from shards that are kept."""
+"""Statements may be blocked for this long while rows are deleted from retained shards."""
 _DELETE_S, _HASH_S, _COMPARE_S = 0.9e-6, 0.12e-6, 0.015e-6
-"""What it takes to delete a row, and to find its place by a hash or by comparing."""
+"""These are the costs of deleting a row, and of finding its place by hash or by comparison."""
 _ROWS_PER_S, _BYTES_PER_S, _FIXED_S = 300_000, 40e6, 0.5
 _PIECE_BYTES, _PIECE_ROWS = 6 << 20, 50_000
 
 Counts = Mapping[tuple[int, int], int]
-"""How many rows go from each old place to each new one."""
+"""This maps each (old place, new place) to its number of rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How tables get from one layout to another. blueprints: of the tables. shards: how many each source site has.
+    """A `Plan` describes how tables get from one layout to another.
 
-    macros: the texts of those that their indexes, or in groups their columns, may call.
+    `shards` is the shard count of each source site. `macros` holds the SQL of the macros that the tables' indexes, or
+    in groups their columns, may call.
     """
 
     source: Layout
@@ -52,17 +54,17 @@ class Plan:
 
     @property
     def groups(self) -> tuple[str, ...]:
-        """All that have the tables before or after, in the order in which they are fenced."""
+        """Return all source and target groups, in fencing order."""
         return tuple(sorted({*self.source.groups, *self.target.groups}))
 
     @property
     def shadows(self) -> tuple[Blueprint, ...]:
-        """The blueprints of the shadows."""
+        """Return the blueprints of the shadow tables."""
         return tuple(one.bare() if self.target.is_bare else one for one in self.blueprints)
 
     @property
     def definitions(self) -> str:
-        """A digest of all that the shadows take over from the tables."""
+        """Return a digest of the schema that the shadows copy from the tables."""
         told = [
             (
                 one.statements(one.table.schema),
@@ -77,12 +79,12 @@ class Plan:
 
     @property
     def is_uniform(self) -> bool:
-        """Whether all sites have as many shards, which a route back to them takes for granted."""
+        """Return whether all source sites have the same number of shards, which reversing the task assumes."""
         return len(set(self.shards.values())) == 1
 
     @property
     def targets(self) -> tuple[str, ...]:
-        """The sites that get rows."""
+        """Return the sites that receive rows."""
         kept = {one.new for one in self.kept}
         places = [place for place in range(layouts.place_count(self.target)) if place not in kept]
         groups = layouts.groups_in(self.target)
@@ -90,13 +92,13 @@ class Plan:
 
     @property
     def sources(self) -> tuple[str, ...]:
-        """Those whose rows are read: of a table of which each has all, one."""
+        """Return the sites whose rows are read. A reference table is read from only one."""
         sites = layouts.sites_of(self.source)
         return sites[:1] if self.source.tables[0].is_reference else sites
 
     @property
     def move(self) -> Move:
-        """It as the rules want it."""
+        """Return the plan in the form that the protocol uses."""
         rows, size = self.progress.rows, self.progress.bytes
         piece_rows = max(100, min(_PIECE_ROWS, _PIECE_BYTES * rows // size if size else _PIECE_ROWS))
         bits = min(max((rows // 16).bit_length(), 8), 18)
@@ -105,7 +107,7 @@ class Plan:
 
     @property
     def families(self) -> tuple[tuple[int, ...], ...]:
-        """The numbers of the tables that foreign keys link."""
+        """Return the tables' numbers, grouped into families that are linked by foreign keys."""
         numbers = {one.table.key: number for number, one in enumerate(self.blueprints)}
         families = [{number} for number in numbers.values()]
         for number, one in enumerate(self.blueprints):
@@ -116,7 +118,7 @@ class Plan:
         return tuple(sorted(tuple(sorted(family)) for family in families))
 
     def strategy_in_groups(self, number: int) -> Strategy:
-        """How a group that is written anew cuts its rows of a table."""
+        """Return the strategy by which a rewritten group shards its rows of table `number`."""
         strategy, groups = self.target.tables[number].strategy, layouts.groups_in(self.target)
         if strategy.kind == "reference":
             return ReferenceStrategy()
@@ -125,13 +127,13 @@ class Plan:
         return HashStrategy(strategy.key, count) if strategy.key else SpreadStrategy(count)
 
     def route(self, site: str) -> Route:
-        """What a site must know."""
+        """Return the routing information that a site needs."""
         families, kept = self.families, self.kept
         legs = tuple(
             self._leg(number, is_linked=(number,) not in families) for number in range(len(self.blueprints))
         )
         if self.target.tables[0].is_reference:
-            kept = ()  # All rows go to whoever has none.
+            kept = ()  # Every site without a copy receives all rows.
         stays = {one.old: one.new for one in kept}
         count = self.shards[site] if site in self.move.sources else 0
         olds = (
@@ -163,7 +165,7 @@ class Plan:
 
 
 def described(sites: Sites, source: Layout, target: Layout) -> Plan:
-    """A plan that knows the tables, and not their rows. Raises errors.Error."""
+    """Build a plan from the tables' schema, without counting their rows. Raises errors.Error."""
     names = [table.key for table in source.tables]
     told = {
         site: [Blueprint.unpacked(one) for one in sites.ask(site, "describe", names)]
@@ -172,15 +174,15 @@ def described(sites: Sites, source: Layout, target: Layout) -> Plan:
     shards = {site: len(blueprints[0].table.placements) for site, blueprints in told.items()}
     blueprints = tuple(next(iter(told.values())))
     called = " ".join(keys for one in blueprints for _, _, keys, _ in one.indexes).lower()
-    if target.groups:  # They get copies.
+    if target.groups:  # Groups get copies of the macros.
         called += " ".join(one.columns_sql for one in blueprints).lower()
     macros = [one for one in sites.context.gateway.catalog.definitions if one.kind == "MACRO"]
-    is_called = any(one.name.lower() in called for one in macros)  # One may call another.
+    is_called = any(one.name.lower() in called for one in macros)  # One macro may call another.
     return Plan(source, target, blueprints, shards, tuple(one.sql for one in macros if is_called))
 
 
 def counted(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
-    """A plan with what the rows tell. Raises errors.Error; NoShardError if some have no place."""
+    """Add row counts and retained shards to a plan. Raises errors.Error; NoShardError if a row has no place."""
     source, target = plan.source, plan.target
     names = [table.key for table in source.tables]
     places = [layouts.place_sql(target, table) for table in target.tables]
@@ -203,12 +205,12 @@ def counted(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
 
 
 def estimated_s(progress: Progress) -> float:
-    """How long a task takes that no client makes rest."""
+    """Estimate the duration of an unthrottled task."""
     return round(_FIXED_S + progress.rows / _ROWS_PER_S + progress.bytes / _BYTES_PER_S, 1)
 
 
 def in_order(blueprints: Sequence[Blueprint]) -> list[int]:
-    """The numbers of tables, each behind those to which it refers."""
+    """Return the tables' numbers in topological order, with referenced tables first."""
     numbers = {one.table.key: number for number, one in enumerate(blueprints)}
     parents = {
         number: [numbers[one.table.key[0], parent] for parent in one.parents]
@@ -218,7 +220,7 @@ def in_order(blueprints: Sequence[Blueprint]) -> list[int]:
 
 
 def _heirs(source: Layout, target: Layout, counts: Counts) -> dict[int, int]:
-    """For old places, the new one that each could go on being."""
+    """Map each old place to the new place that it could become without being rewritten."""
     if source.groups or target.groups:
         before, after = layouts.groups_in(source), layouts.groups_in(target)
         return {old: after.index(group) for old, group in enumerate(before) if group in after}
@@ -229,7 +231,7 @@ def _heirs(source: Layout, target: Layout, counts: Counts) -> dict[int, int]:
     for (old, new), _ in sorted(counts.items(), key=lambda item: -item[1]):
         if old not in heirs and new not in heirs.values():
             heirs[old] = new
-    # Those without rows: by their bounds, or their entries.
+    # Match the empty places by their bounds or entries.
     by_bounds = {layouts.strategy_of(target).describe_shard(new): new for new in news}
     for old in olds:
         same = by_bounds.get(layouts.strategy_of(source).describe_shard(old))
@@ -239,6 +241,7 @@ def _heirs(source: Layout, target: Layout, counts: Counts) -> dict[int, int]:
 
 
 def _kept(plan: Plan, counts: Counts, heirs: Mapping[int, int]) -> tuple[Kept, ...]:
+    """Return the places that can be retained within the `TRIM_S` budget."""
     source, target = plan.source, plan.target
     kind = layouts.strategy_of(target).kind
     if not layouts.has_same_key(source, target) or kind == "spread" or (kind == "hash" and not source.groups):

@@ -1,8 +1,9 @@
-"""The first stage of a task: it is planned, and its sites make their shadows; and the last, in which they drop them.
+"""This module runs a task's first stage, which plans it and creates the shadows, and its last, which drops them.
 
-Co-located tables have the same files. Where the files that a table is to have are those that it has now, its shadow
-cannot be there: it makes a detour by others.
-Leaves to others: what is kept (`planning.py`), files (`site/shadows.py`).
+Co-located tables share their files. A shadow cannot be in the same file as its table, so a table whose target files are
+its current ones makes a *detour* through other files.
+
+`planning.py` decides which shards are retained, and `site/shadows.py` manages the files.
 """
 
 from __future__ import annotations
@@ -31,13 +32,13 @@ if TYPE_CHECKING:
 
 
 def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
-    """The plan by which tables get a layout; and whether that is only a detour on the way. Raises errors.Error."""
+    """Return the plan for reaching a layout, and whether it is only an intermediate detour. Raises errors.Error."""
     catalog = sites.context.gateway.catalog
     source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     _check_keys(source, wanted)
     layouts.check_unlinked(sites.context.gateway, source)
     target = _beside_twin(catalog, wanted)
-    # A shard that is kept has one side, and one definition.
+    # A retained shard has no second copy to go back to, and cannot change its schema.
     may_keep = not (reversible_s or wanted.is_bare or wanted.is_rewrite)
     plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements
@@ -80,7 +81,7 @@ def prepare(sites: Sites, task: Task) -> None:
 
 
 def drop(sites: Sites, task: Task) -> None:
-    """Have no site keep anything for a task. Raises errors.Error; those that can be reached have done it then."""
+    """Drop a task's state at all sites. Raises errors.Error, but only after trying every site."""
     gateway = sites.context.gateway
     if not task.groups and gateway.catalog.resharding.shadow(task.number) is None:
         return
@@ -147,7 +148,7 @@ def _at_home(plan: Plan, number: int) -> Table:
 
 
 def _beside_twin(catalog: Catalog, wanted: Layout) -> Layout:
-    """A layout of the home database with the files of a table that has its strategy, if there is one."""
+    """Place a local layout in the files of another table with the same strategy, if there is one."""
     first, names = wanted.tables[0], {table.key for table in wanted.tables}
     if wanted.groups or first.placements or not first.shard_key:
         return wanted
@@ -161,7 +162,7 @@ def _placed(layout: Layout, files: tuple[int, ...]) -> Layout:
 
 
 def _check_keys(source: Layout, wanted: Layout) -> None:
-    """Raise NotSupportedError if a table was given other columns since its task was entered."""
+    """Raise NotSupportedError if the columns of the new shard key have changed since the task was registered."""
     for table, then in zip(source.tables, wanted.tables, strict=True):
         columns = {(column.name, column.type) for column in table.columns}
         if not columns >= {(column.name, column.type) for column in then.strategy.key}:

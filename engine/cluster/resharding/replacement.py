@@ -1,8 +1,9 @@
-"""`CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` is a task, too, so that nobody waits while its rows are copied.
+"""This module runs `CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` as an online resharding task.
 
-Promises: the table is what the statement has always made of it: columns and rows, without keys, defaults or indexes.
-It ends by `statement_timeout` and `lock_timeout`, with the table as it was.
-Leaves to others: any other CREATE TABLE, and this one where a task could not do it (`commands/ddl/tables.py`).
+As with any CREATE TABLE AS, the new table has the columns and rows, but no keys, defaults or indexes.
+`statement_timeout` and `lock_timeout` cancel the statement and leave the table unchanged.
+
+`commands/ddl/tables.py` handles every other CREATE TABLE, and this one if a task cannot.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ if TYPE_CHECKING:
     from ...parser.statement import Statement
 
 _REFUSED = ("0A", "22", "42")
-"""Classes of errors that come before there is a task."""
+"""Errors of these SQLSTATE classes occur before a task is created."""
 _LOOK_S = 0.02
 
 
 def replace_online(context: Context, statement: Statement) -> Result | None:
-    """Run a CREATE OR REPLACE TABLE as a task; None if it is not one for that. Raises errors.Error."""
+    """Run CREATE OR REPLACE TABLE as a task, or return None if it does not qualify. Raises errors.Error."""
     if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
         return None
     create = statement.create_table
@@ -47,7 +48,7 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
     except Error as error:
         error.position = None
         if error.sqlstate.startswith(_REFUSED):
-            return None  # The other road does it, or says at which place of the user's text it cannot.
+            return None  # The regular path runs it, or reports the error at its position in the user's SQL.
         raise
     if not told:
         return None
@@ -61,7 +62,7 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
 
 
 def _copies_itself(context: Context, create: CreateTable) -> bool:
-    """Whether it gives a table all of its own rows, and nothing new but a strategy."""
+    """Return whether a statement only copies a table onto itself with a new sharding strategy."""
     gateway, clause = context.gateway, create.clause
     if create.query is None or create.columns_sql or not create.with_data or clause.kind is None:
         return False
@@ -75,20 +76,20 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
 
 
 def _concerns_triggers(context: Context, create: CreateTable) -> bool:
-    """Whether one is on the table, and goes with it, or needs it as it is."""
+    """Return whether a trigger is defined on the table or depends on it."""
     schema, name = context.gateway.schema_and_name(create.name)
     table = (RELATION, schema.lower(), name.lower())
     return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
 
 
 def _rows_of(context: Context, task: int) -> int:
-    """How many rows a task has copied, once it has switched. It ends with the statement that is cancelled."""
+    """Wait until a task has switched, and return its row count. Canceling the statement cancels the task."""
     try:
         _heed_lock_timeout(context, task)
         rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
     except QueryCanceledError as error:
         interruption.renew()
-        with suppress(Error), interruption.undisturbed():  # Else it has switched.
+        with suppress(Error), interruption.undisturbed():  # This fails if the task has already switched.
             context.run(f"CANCEL TASK {task} NOWAIT").close()
             error.hint = None
         raise
@@ -96,7 +97,7 @@ def _rows_of(context: Context, task: int) -> int:
 
 
 def _heed_lock_timeout(context: Context, number: int) -> None:
-    """Return when a task is decided, or at once without a timeout. Raises LockTimeoutError; it is cancelled then."""
+    """Wait until a task is decided, if `lock_timeout` is set. On a timeout, cancel it and raise LockTimeoutError."""
     timeout_s, free_at = context.connections.transactions.lock_timeout_s, time.monotonic()
     while timeout_s is not None:
         known = context.gateway.catalog.resharding
@@ -105,7 +106,7 @@ def _heed_lock_timeout(context: Context, number: int) -> None:
             return
         if task is not None and task.stage not in UNDECIDED:
             return
-        if task is None or not task.trouble.message.startswith(HELD_UP):  # This node may be behind.
+        if task is None or not task.trouble.message.startswith(HELD_UP):  # This node may be lagging.
             free_at = time.monotonic()
         elif time.monotonic() > free_at + timeout_s:
             try:

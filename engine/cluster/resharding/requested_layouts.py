@@ -1,7 +1,7 @@
-"""The layouts that statements ask for which name shards, bounds or entries, and those that REBALANCE finds.
+"""This module computes the target layouts of REBALANCE and of statements that name shards, bounds or entries.
 
-A shard has the number that SHOW SHARDS gives it: over groups, all that one group has of a table is one.
-Leaves to others: the clauses of ALTER TABLE (`clauses.py`), the arithmetic (`parts.py`).
+Shards are numbered as in SHOW SHARDS: for a distributed table, each group is one shard. `clauses.py` handles the
+clauses of ALTER TABLE, and `parts.py` edits the layouts.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from .sites import Sites
 
 _SAMPLE_ROWS = 1001
-"""Of so many the median is within some per cent of the table's."""
+"""The median of this many rows is within a few percent of the table's."""
 _WHICH = "Use SHOW SHARDS FROM the table to see the keys of each shard."
 
 
 def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
-    """The layout that a statement about one table asks for, with the tables that go along. Raises errors.Error."""
+    """Return the layout requested for one table, including the tables that move with it. Raises errors.Error."""
     goes_alone = request.verb is Verb.ALTER and not request.cascades
     names = [name] if goes_alone else layouts.colocated_with(sites.context.gateway.catalog, name)
     current = layouts.together(sites.context.gateway, names)
@@ -65,7 +65,7 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
 
 
 def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
-    """Layouts by which one table, or all that nothing pins, are even over the groups. Raises errors.Error."""
+    """Yield layouts that balance one table, or all unpinned tables, across the groups. Raises errors.Error."""
     gateway = sites.context.gateway
     groups, catalog = usable_groups(gateway), gateway.catalog
     has_share = (
@@ -91,7 +91,7 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
 
 
 def usable_groups(gateway: Gateway) -> list[str]:
-    """Those that have a node which is not drained."""
+    """Return the groups that have at least one node that is not drained."""
     if gateway.groups is None or gateway.cluster is None:
         return []
     active = {node.name for node in gateway.cluster.nodes() if node.state == "active"}
@@ -195,7 +195,7 @@ def _with_values(sites: Sites, current: Layout, request: Request) -> Layout:
 
 
 def _shard(layout: Layout, number: int) -> int:
-    """A number that a shard has. Raises ProgrammingError (22023)."""
+    """Validate and return a shard number. Raises ProgrammingError (22023)."""
     count = layouts.place_count(layout)
     if number >= count:
         raise ProgrammingError(
@@ -217,7 +217,7 @@ def _group_of(layout: Layout, shard: int) -> str:
 
 
 def _over_groups(layout: Layout) -> Layout:
-    """Raises OperationalError (55000) for one of the home database."""
+    """Return `layout` if it is distributed. Raises OperationalError (55000) otherwise."""
     if not layout.groups:
         name = layout.tables[0].name
         raise OperationalError(
@@ -229,7 +229,7 @@ def _over_groups(layout: Layout) -> Layout:
 
 
 def _group(sites: Sites, clause: ShardClause) -> str:
-    """The one that stands behind TO, or that of the node. Raises errors.Error."""
+    """Return the group named after TO, or the group of the named node. Raises errors.Error."""
     groups = named_groups(sites.context, clause)
     if not groups:
         raise OperationalError(
@@ -241,7 +241,7 @@ def _group(sites: Sites, clause: ShardClause) -> str:
 
 
 def _group_for_half(sites: Sites, current: Layout, shard: int, clause: ShardClause) -> str:
-    """Where a part of a shard goes that is split; empty if it stays."""
+    """Return the group that receives half of a split shard, or "" if both halves stay."""
     if clause.groups or clause.nodes:
         _over_groups(current)
         return _group(sites, clause)
@@ -271,7 +271,7 @@ def _value(sites: Sites, expression: str, kind: str) -> Value:
 
 
 def _median(sites: Sites, layout: Layout, among: Sequence[int]) -> Sequence[Value]:
-    """A key that has about half of the rows of these ranges below it, and one at least; none if there is none."""
+    """Return an approximate median key of these ranges with at least one row below it, or () if there is none."""
     table = layout.tables[0]
     columns = [quote_identifier(name) for name in table.shard_key]
     name, key = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}", ", ".join(columns)

@@ -1,10 +1,10 @@
-"""The threads that see tasks through, one for each, in the process that is the primary of the home database.
+"""This module runs each resharding task in a thread of its own, on the metadata group's primary.
 
-All that a task must remember is in the catalog, so whoever is the primary next goes on with it. One task copies at a
-time, the oldest first; but CREATE OR REPLACE waits for no other table, as with any other query.
-Promises: a task ends, unless a group that it needs stays away or somebody pauses it. An error that will not pass ends
-it with its tables as they were.
-Leaves to others: each stage (`preparation.py`, `mover.py`, `cutover.py`).
+All task state is in the catalog, so the next primary resumes it. One task copies at a time, oldest first, except that
+CREATE OR REPLACE does not wait for other tables. A task always ends, unless it is paused or a group that it needs stays
+unreachable. A permanent error ends it with its tables unchanged.
+
+The stages are in `preparation.py`, `mover.py` and `cutover.py`.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ if TYPE_CHECKING:
 
 _LOOK_S = 0.02
 _FOLLOW_S = 1.0
-"""How often the old side catches up while a task can be reversed."""
+"""The old layout catches up at this interval while a task is reversible."""
 _PASSING = ("08", "40", "55", "57")
-"""Classes of errors that come of other nodes and sessions."""
+"""Errors of these SQLSTATE classes are transient, since other nodes and sessions cause them."""
 _TRIES = 5
-"""So often in a row any other error ends an attempt before it ends the task."""
+"""Any other error is retried this many times in a row before the task fails."""
 
 
 class Runners:
-    """Those of one database. Safe for threads."""
+    """This thread-safe class manages the task threads of one database."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -48,7 +48,7 @@ class Runners:
         gateway.close_tasks = self.close
 
     def wake(self) -> None:
-        """Have a thread for each task that is unfinished, if this is the primary. Raises errors.Error."""
+        """Start a thread for each unfinished task that has none, if this is the primary. Raises errors.Error."""
         with self._lock:
             if self._closing.is_set() or not self._gateway.makes_changes:
                 return
@@ -60,7 +60,7 @@ class Runners:
                     self._threads[task.number] = thread, runner
 
     def close(self) -> None:
-        """End them; their tasks stay as they are."""
+        """Stop the threads, leaving their tasks unchanged."""
         with self._lock:
             self._closing.set()
         for thread, runner in self._threads.values():
@@ -75,15 +75,15 @@ class _Runner:
         self._number = number
         self._closing = closing
         self._failures = 0
-        """Attempts in a row that have ended with an error; `_faults`: those of them with one that may not pass."""
+        """This counts consecutive failed attempts. `_faults` counts those whose error may be permanent."""
         self._faults = 0
-        # As another node's, its statements are sent nowhere else.
+        # The session poses as another node's, so that its statements are never forwarded.
         node = "" if gateway.cluster is None else gateway.cluster.node
         self._session = cast("Any", gateway.open_session(Client(node=node, application="task")))
         self._sites = Sites(self._session.context, self._session.execute, number)
 
     def cancel(self) -> None:
-        """Stop what it runs. Any thread may call it."""
+        """Cancel the running statement. Any thread may call this."""
         self._session.cancel()
 
     def run(self) -> None:
@@ -97,12 +97,12 @@ class _Runner:
                     continue
                 except Error as error:
                     self._recover(error)
-                except Exception as error:  # A fault of ours must end the task, not leave its fences.
+                except Exception as error:  # A bug must end the task rather than leave its fences in place.
                     tasks.log.exception("task %d", task.number)
                     self._recover(InternalError(repr(error)))
 
     def _recover(self, error: Error) -> None:
-        """Note what has ended an attempt, and wait before the next."""
+        """Record the error that ended an attempt, and back off before the next one."""
         if self._task() is not None:
             tasks.log.info("task %d: %s", self._number, error.message)
             with suppress(Error):
@@ -111,7 +111,7 @@ class _Runner:
             self._failures = min(self._failures + 1, 2 * _TRIES)
 
     def _task(self) -> Task | None:
-        """It as it is now; None if this thread has nothing to do for it any more."""
+        """Return the task's current state, or None if this thread should stop."""
         task = self._gateway.catalog.resharding.task(self._number)
         is_ours = not self._closing.is_set() and self._gateway.makes_changes
         return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
@@ -143,21 +143,21 @@ class _Runner:
         )
 
     def _attempt(self, task: Task) -> None:
-        """Copy, follow and switch; or keep the old side up to date, and switch back if that is asked for."""
+        """Copy, catch up and switch; or keep the old layout up to date, and switch back on request."""
         sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
         sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
         source = layouts.layout_of(self._gateway.catalog, task.names)
         plan = planning.described(sites, source, task.target)
         plan = replace(plan, kept=() if is_back else task.kept, progress=task.progress)
         mover: Mover = Mover(sites, task, plan, lambda duration_s: self._rest(mover.task, duration_s))
-        mover.carry_out(rules.claim(mover.move))  # Also for one that is paused: it may have left fences.
+        mover.carry_out(rules.claim(mover.move))  # Even a paused task may have left fences.
         while self._rest(task, 0.0, may_be_paused=True).is_paused:
             self._closing.wait(10 * _LOOK_S)
         cutover.check_definitions(sites, task, plan)
         if task.stage is Stage.COPYING:
             mover.fill()
         elif is_back:
-            # A program that has opened the database for one statement is gone by then.
+            # Wait first, so that a program that opens the database for one statement has exited.
             self._idle(mover, _FOLLOW_S)
         mover.carry_out(rules.catch_up(mover.move))
         while is_back and not self._idle(mover, _FOLLOW_S):
@@ -168,7 +168,7 @@ class _Runner:
         mover.carry_out(rules.switch(mover.move))
 
     def _idle(self, mover: Mover, duration_s: float) -> bool:
-        """Wait, unless the task is to be reversed; whether it is."""
+        """Wait for up to `duration_s`, and return whether a reversal has been requested."""
         ends_at = time.monotonic() + duration_s
         while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:
             self._closing.wait(5 * _LOOK_S)
@@ -176,7 +176,7 @@ class _Runner:
         return now.is_reversing
 
     def _rest(self, task: Task, duration_s: float, *, may_be_paused: bool = False) -> Task:
-        """Wait, and give the task as it is then. Raises SteeredError as soon as it is to do something else."""
+        """Sleep, and return the task's current state. Raises SteeredError as soon as the attempt must end."""
         ends_at = time.monotonic() + duration_s
         while True:
             now = self._task()
@@ -189,7 +189,7 @@ class _Runner:
             self._closing.wait(min(5 * _LOOK_S, ends_at - time.monotonic()))
 
     def _after(self, error: Error) -> None:
-        """An attempt has failed. Raises errors.Error."""
+        """Update the task after a failed attempt, to retry, replan, pause or fail it. Raises errors.Error."""
         task = self._task()
         if task is None:
             return
@@ -222,7 +222,7 @@ def _expired(task: Task) -> Task:
 
 
 def _cleaned(task: Task) -> Task:
-    """Behind a detour it begins anew."""
+    """Return a task's state after cleanup: ended, or planning again after a detour."""
     task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
     if task.outcome is Outcome.OPEN:
         return replace(task, stage=Stage.PLANNING)

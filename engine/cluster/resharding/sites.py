@@ -1,7 +1,6 @@
-"""Asks the databases that take part in a task, the home database like those of groups.
+"""This module sends requests to a task's *sites*: the metadata group and the groups that take part.
 
-Promises: a request that may have arrived is never sent again.
-Leaves to others: what they do (`site/requests.py`).
+A request that may have arrived is never retried. `site/requests.py` serves the requests.
 """
 
 from __future__ import annotations
@@ -23,14 +22,14 @@ if TYPE_CHECKING:
 
 _LATELY_S = 2.0
 _ROOM_SHARE = 0.25
-"""With less of its processors idle, a machine has statements wait for them."""
+"""If less than this share of a machine's CPU is idle, statements have to wait for it."""
 
 
 class Sites:
-    """For one thread. execute: runs a statement of the session whose context this is. task: 0 for a dry run.
+    """This is one thread's client for the sites of a task.
 
-    epoch: of the attempt that is under way. checked_version: of the home's catalog when the definitions of the tables
-    were last found to be those of the shadows.
+    `execute` runs a statement in the session of `context`, and `task` is 0 for a dry run. `epoch` identifies the
+    current attempt. `checked_version` is the catalog version at which the tables' schema last matched their shadows.
     """
 
     def __init__(self, context: Context, execute: Callable[[str, Parameters], Result], task: int) -> None:
@@ -45,17 +44,18 @@ class Sites:
 
     @property
     def are_needed(self) -> bool:
-        """Whether one of them has lately said that clients are at work, and one that its machine has little room."""
+        """Return whether sites have recently reported both active clients and a shortage of CPU."""
         return time.monotonic() < min(self._at_work_until, max(self._crowded_until.values(), default=0.0))
 
     @property
     def worked_s(self) -> float:
-        """The processor time of this thread so far, and of those that have answered it."""
+        """Return the CPU time used so far by this thread and by its remote requests."""
         return time.thread_time() + self._elsewhere_s
 
     def ask(self, site: str, name: str, *arguments: Any) -> Any:
-        """What the method of this name of `Site` gives there. Raises errors.Error."""
-        if site == HOME and not self.task:  # It only looks, for a client who may not send the statement.
+        """Call the `Site` method `name` at a site, and return its result. Raises errors.Error."""
+        # A dry run only reads, and its client may not send the internal statement.
+        if site == HOME and not self.task:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
         request = [packed((name, self.task, self.epoch, *arguments))]
         ((told,),) = self.execute(site, STEP, request).fetchall()

@@ -1,10 +1,10 @@
-"""The statements that give rows another place, and those that steer their tasks.
+"""This module executes the statements that start and control resharding tasks.
 
-One that waits does so on its client's node, by the catalog, and has the primary do all else as one with NOWAIT. So it
-outlasts a failover, as its task does.
-Promises: a statement that is cancelled, or loses its client, leaves its task at work. What cannot be is refused before
-there is a task, but for rows that have no place.
-Leaves to others: which layout is meant (`requested_layouts.py`), the work (`runner.py`).
+A statement that waits sends its NOWAIT form to the primary, and then polls the catalog on its client's node. It
+therefore survives a failover, as its task does. If it is canceled or loses its client, the task keeps running. An
+impossible request is rejected before a task is created, except when the problem is rows that have no shard.
+
+`requested_layouts.py` computes the layout, and `runner.py` does the work.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ if TYPE_CHECKING:
     from ...types import Parameters, Row
 
 REVERSIBLE_MS = 3_600_000
-"""How long the old side of another key or strategy is kept, unless the statement says it."""
+"""By default, the old layout is kept for this long after a change of the shard key or strategy."""
 _LOOK_S = 0.02
 _ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, "42": ProgrammingError}
-"""By the class of the SQLSTATE with which a task has failed."""
+"""This maps the SQLSTATE class of a failed task to the exception to raise."""
 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run one whose `object_kind` is TASK. Raises errors.Error."""
+    """Run a statement whose `object_kind` is TASK. Raises errors.Error."""
     request = statement.resharding
     if request.verb is Verb.STEP:
         return serve(context, parameters)
@@ -77,7 +77,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
 
 def _enter(context: Context, request: Request) -> list[Row]:
-    """Enter the tasks that a statement asks for, or tell what they would do."""
+    """Register the tasks that a statement requests or, for a dry run, report what they would do."""
     gateway, rows = context.gateway, []
     sites = Sites(context, context.run, 0)
     for wanted in _wanted(sites, request):
@@ -105,7 +105,7 @@ def _enter(context: Context, request: Request) -> list[Row]:
 
 
 def _wanted(sites: Sites, request: Request) -> list[Layout]:
-    """The layouts that a statement asks for, and that their tables do not have. Raises errors.Error."""
+    """Return the requested layouts that their tables do not have yet. Raises errors.Error."""
     context, catalog = sites.context, sites.context.gateway.catalog
     name = _find(context, request) if request.table else None
     if request.table and name is None:
@@ -128,7 +128,7 @@ def _wanted(sites: Sites, request: Request) -> list[Layout]:
 
 
 def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
-    """Tables that cannot move, or are moving, keep no others from it."""
+    """Return the layouts for REBALANCE, skipping with a notice any tables that cannot move or are already moving."""
     gateway, found = sites.context.gateway, []
     for wanted in requested_layouts.rebalanced(sites, name):
         try:
@@ -148,7 +148,7 @@ def _is_so(gateway: Gateway, wanted: Layout) -> bool:
 
 
 def _pin(gateway: Gateway, wanted: Layout) -> None:
-    """Have tables stay where they are, if an ON clause has said so."""
+    """Pin tables to their current location if an ON clause has named it."""
     with changing_catalog(gateway):
         catalog = gateway.catalog
         for name in (table.key for table in wanted.tables if table.is_pinned):
@@ -161,7 +161,7 @@ def _pin(gateway: Gateway, wanted: Layout) -> None:
 
 
 def _find(context: Context, request: Request) -> TableKey | None:
-    """The table that a statement names; None if there is none, and need not be. Raises ProgrammingError."""
+    """Return a statement's table, or None if it is missing and IF EXISTS was given. Raises ProgrammingError."""
     gateway, name = context.gateway, request.table
     if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
         raise ProgrammingError(
@@ -179,7 +179,7 @@ def _find(context: Context, request: Request) -> TableKey | None:
 
 
 def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layout) -> float:
-    """Raises NotSupportedError if a way back is asked for that cannot be kept."""
+    """Return how long to keep the old layout. Raises NotSupportedError if REVERSIBLE is requested but impossible."""
     if wanted.is_bare:
         return 0.0
     if current.tables[0].is_reference or wanted.tables[0].is_reference:
@@ -232,10 +232,10 @@ def _wait(context: Context, statement: Statement, request: Request) -> list[Row]
 
 
 def _settled(gateway: Gateway, number: int) -> Task:
-    """A task when it has done what it was told. Raises QueryCanceledError."""
+    """Wait until a task has ended or is idle and reversible, and return it. Raises QueryCanceledError."""
     while True:
         resharding = gateway.catalog.resharding
-        if any(known.number >= number for known in resharding.tasks):  # This node may be behind.
+        if any(known.number >= number for known in resharding.tasks):  # This node may be lagging.
             task = tasks.find(resharding, number)
             if task.stage is Stage.ENDED or (task.stage is Stage.REVERSIBLE and not task.is_reversing):
                 return task
@@ -251,7 +251,7 @@ def _settled(gateway: Gateway, number: int) -> Task:
 
 
 def _checked(task: Task, verb: Verb) -> Task:
-    """Raises errors.Error if a task has not come to what a statement has asked for."""
+    """Return `task`, or raise errors.Error if its outcome is not the one that the statement requested."""
     trouble = task.trouble
     if task.outcome is Outcome.FAILED or (verb is Verb.REVERSE and task.outcome is not Outcome.REVERSED):
         kind = _ERRORS.get(trouble.sqlstate[:2], OperationalError)

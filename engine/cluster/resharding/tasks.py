@@ -1,7 +1,7 @@
-"""Tasks in the home's catalog: how one is entered, and what those who steer it can have it do.
+"""This module registers resharding tasks in the metadata group's catalog, and changes their state.
 
-Promises: every change is made on the catalog in force, under its lock, so that a task is never cancelled and decided.
-Leaves to others: doing the work (`runner.py`).
+Every change is made to the current catalog under its lock, so a task cannot be both canceled and decided. `runner.py`
+does the tasks' work.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 HELD_UP = "the switch waits for a transaction"
-"""How the trouble of a task begins whose fences were in vain."""
+"""A task's status message begins with this text when its fences have timed out."""
 
 log = logging.getLogger("duckraft.tasks")
 
 
 class SteeredError(OperationalError):
-    """A task is to do something else than it was doing."""
+    """A task's state has changed, so its current attempt must end."""
 
     def __init__(self) -> None:
         super().__init__("the task was interrupted by another request", sqlstate="57014")
 
 
 def find(resharding: Resharding, number: int) -> Task:
-    """The task of a number. Raises ProgrammingError (42704)."""
+    """Return the task with this number. Raises ProgrammingError (42704)."""
     task = resharding.task(number)
     if task is None:
         raise ProgrammingError(
@@ -45,7 +45,7 @@ def find(resharding: Resharding, number: int) -> Task:
 
 
 def enter(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
-    """A new task. It confirms those that could still take its tables back. Raises errors.Error."""
+    """Register a new task, and confirm any reversible tasks on the same tables. Raises errors.Error."""
     names = tuple(table.key for table in wanted.tables)
 
     def entered(resharding: Resharding) -> Resharding:
@@ -76,12 +76,12 @@ def check_idle(resharding: Resharding, names: Collection[tuple[str, str]]) -> No
 
 
 def is_moving(task: Task) -> bool:
-    """Whether the layout of its tables is still to change."""
+    """Return whether a task has yet to change the layout of its tables."""
     return task.outcome is Outcome.OPEN or (task.is_reversing and task.outcome is Outcome.DONE)
 
 
 def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Task:
-    """Change a task that is still at the stage at which it was. Raises SteeredError if not, errors.Error."""
+    """Apply `changed` to a task. Raises SteeredError if its stage has changed meanwhile, or errors.Error."""
 
     def updated(resharding: Resharding) -> Resharding:
         now = find(resharding, task.number)
@@ -98,14 +98,17 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
 
 
 def next_epoch(gateway: Gateway) -> int:
-    """One that nobody has had. Raises errors.Error."""
+    """Allocate a new epoch. Raises errors.Error."""
     with gateway.write_lock:
         amend(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
         return gateway.catalog.resharding.epoch
 
 
 def steer(gateway: Gateway, number: int, verb: Verb) -> None:
-    """Do what a statement about a task says. Raises errors.Error; OperationalError (55000) at the wrong stage."""
+    """Pause, resume, cancel, confirm or reverse a task.
+
+    Raises errors.Error; OperationalError (55000) at the wrong stage.
+    """
     amend(gateway, lambda resharding: resharding.with_task(_steered(find(resharding, number), verb)))
 
 

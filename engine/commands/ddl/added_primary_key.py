@@ -1,10 +1,8 @@
-"""ALTER TABLE … ADD PRIMARY KEY to a table without a shard key: it gets one, and its rows go where that says.
+"""This module runs ALTER TABLE … ADD PRIMARY KEY on a table without a shard key, and reshards it by that key.
 
-With a primary key, a table that is spread evenly becomes what CREATE TABLE would have made of it: sharded by the hash
-of that key, so that each shard keeps it, and rows are found by it.
-Promises: the statement makes the table anew beside the old one (`tables.py`), so that it happens or does not, whatever
-fails.
-Leaves to others: tables with a shard key, whose shards get the statement as it is (`alter.py`).
+The table becomes what CREATE TABLE would have made it: sharded by the hash of the primary key, so that each shard can
+enforce the key and lookups can be routed. The new table is built alongside the old one (`tables.py`), so the change is
+atomic. `alter.py` handles tables that already have a shard key.
 """
 
 from __future__ import annotations
@@ -24,10 +22,10 @@ from .tables import rebuild_table
 def add_primary_key(
     gateway: Gateway, connections: SessionConnections, table: Table, alteration: Alteration
 ) -> bool:
-    """Run an ALTER that adds a primary key to a table that is spread evenly. Returns whether it was one.
+    """Run an ALTER if it adds a primary key to an evenly spread table, and return whether it did.
 
-    Raises errors.Error. A table that has what would not come along (indexes,
-    foreign keys, generated columns, defaults that draw from a sequence) stays where it is (`altered_keys.py`).
+    A table with indexes, foreign keys, generated columns or sequence defaults would lose them, so it is not resharded
+    and is left to `altered_keys.py`. Raises errors.Error.
     """
     if alteration.action is not Action.ADD_CONSTRAINT or not isinstance(table.strategy, SpreadStrategy):
         return False
@@ -46,7 +44,7 @@ def add_primary_key(
 
 
 def _columns(gateway: Gateway, table: Table) -> str | None:
-    """The parenthesis with the table's columns; None if it has what could not be made again from this alone."""
+    """Return the table's parenthesized column list, or None if that is not enough to recreate the table."""
     with gateway.asking() as connection:
         text, indexes = text_of(connection, table), indexes_of(connection, table)
     if text is None or indexes or table.indexes:
@@ -56,6 +54,6 @@ def _columns(gateway: Gateway, table: Table) -> str | None:
 
 
 def _has_foreign_keys(gateway: Gateway, table: Table) -> bool:
-    """Whether DuckDB keeps a foreign key from or to the table."""
+    """Return whether DuckDB enforces a foreign key from or to the table."""
     connection = gateway.instance
     return bool(keys_of(connection, table, ["FOREIGN KEY"]) or children_of(connection, table))

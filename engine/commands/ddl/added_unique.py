@@ -1,10 +1,10 @@
-"""ALTERs that add a unique key to a table with indexes: DuckDB refuses the constraint there, so an index keeps it.
+"""This module adds a unique key to an indexed table as a unique index, since DuckDB refuses the constraint there.
 
     ADD [COLUMN] name type … [CONSTRAINT c] UNIQUE
     ADD [CONSTRAINT c] UNIQUE (name, …)
 
-Promises: the index has the name that PostgreSQL gives the constraint.
-Leaves to others: running it between what drops the other indexes and what makes them again (`index_detachment.py`).
+The index has the name that PostgreSQL gives the constraint. `index_detachment.py` drops the other indexes beforehand
+and recreates them afterwards.
 """
 
 from __future__ import annotations
@@ -20,14 +20,17 @@ from ...types import quote_identifier
 
 @dataclass(frozen=True, slots=True)
 class AddedUnique:
-    """A unique key that an ALTER TABLE adds. adds_column: whether it adds the column as well."""
+    """This is a unique key that an ALTER TABLE adds. `adds_column` says whether it adds the column as well."""
 
     table: Table
     clause: UniqueClause
     adds_column: bool
 
     def on_shard(self, number: int, statement: Composed) -> list[Composed]:
-        """What adds it to a shard of the table as an index. statement: the user's for this shard."""
+        """Return the statements that add the key to a shard as an index.
+
+        `statement` is the user's ALTER for that shard.
+        """
         name = self.clause.name or "_".join([self.table.name, *self.clause.columns, "key"])
         columns = ", ".join(map(quote_identifier, self.clause.columns))
         index = (
@@ -44,7 +47,7 @@ def added_unique(table: Table, alteration: Alteration) -> AddedUnique | None:
 
 
 def _without(statement: Composed, clause: UniqueClause) -> Composed:
-    """The statement without the words between two places of the user's text."""
+    """Return `statement` with the text of `clause` removed."""
     pieces: list[tuple[str, int | None]] = []
     for text, offset in statement.pieces:
         if offset is not None and offset <= clause.start < offset + len(text):

@@ -1,9 +1,8 @@
-"""ALTER TABLE and ALTER VIEW: a table's shards get the user's own text, all of them or none.
+"""This module runs ALTER TABLE and ALTER VIEW, applying the user's SQL to all shards of a table or to none.
 
-Promises: a statement that raises, or is interrupted by a crash, leaves every shard as it was or as all others; the
-shard key and the keys it keeps unique stay right.
-Leaves to others: how the shards change together (`shard_changes.py`), also where a table has indexes
-(`index_detachment.py`), ALTER SEQUENCE (`sequences.py`).
+The shards stay identical after an error or a crash, and the shard key and the unique keys that rely on it stay valid.
+`shard_changes.py` makes the change atomic, `index_detachment.py` handles indexed tables, and `sequences.py` runs ALTER
+SEQUENCE.
 """
 
 from __future__ import annotations
@@ -62,7 +61,10 @@ from .table_rebuild import rebuilt
 from .volatile_defaults import filled_column
 
 _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
-"""Common types to which a shard key is refused at once. Any other is, after the shards have tried it."""
+"""Changing a shard key to one of these common types is rejected early.
+
+Other types are checked after the shards' ALTER.
+"""
 _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 
 
@@ -124,7 +126,7 @@ def check_alter(context: Context, statement: Statement) -> None:
 
 
 def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
-    """As `altered_keys`. Refuses what each shard would accept, but the table as a whole cannot."""
+    """Return `altered_keys`, after rejecting changes that each shard would accept but the whole table cannot."""
     check_sort_key(context.gateway, table, parse_sort_change(sql) or ())
     sql, keys = altered_keys(table, parse_alter(sql))
     keys.before(context.gateway.catalog, table)
@@ -142,7 +144,7 @@ def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys
 
 
 def _keeps_labels(gateway: Gateway, table: Table, alteration: Alteration) -> bool:
-    """Returns whether an ALTER TABLE gives a column an enum with the labels that it has, so that no shard changes."""
+    """Return whether an ALTER TABLE sets a column to an enum with the same labels, so that no shard changes."""
     types = {(name, kind) for name, (_, kind) in declared_enums(gateway, alteration.text).items()}
     is_same = any((folded(column.name), column.type) in types for column in table.columns)
     return is_same and alteration.action is Action.SET_TYPE and alteration.using is None
@@ -156,7 +158,7 @@ def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
 
 
 def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
-    """If keys change too, the coordinator has made these steps one transaction."""
+    """Alter a distributed table. If keys change too, the coordinator has wrapped these steps in a transaction."""
     gateway = context.gateway
     if keys.dropped and (table.kept_keys or keys_to(gateway.catalog, table)):
         gateway.views.publish(keys.before(gateway.catalog, table))
@@ -233,11 +235,11 @@ def _retyped_column(before: Table, after: Table) -> str | None:
 
 
 def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed:
-    """The user's text with the name of the table as that of one of its shards."""
+    """Return the user's SQL with the table's name replaced by that of one of its shards."""
     _, start, end = find_target(sql) or ((), 0, 0)
     behind = sql[end:]
     there = full_type_names(gateway, on_shards(behind))
-    # Where the text is another one on a shard, no position in it would be the user's.
+    # Error positions in rewritten SQL would not match the user's text.
     tail = (behind, end) if there == behind else (there, None)
     return Composed(((sql[:start], 0), (shard_table(table, number), None), tail))
 
@@ -267,7 +269,7 @@ def _rename_table(
 
 
 def keeps_type(table: Table, alteration: Alteration) -> bool:
-    """Whether it is `ALTER name TYPE VARCHAR(n)` of a column of texts, which have no length here."""
+    """Return whether this is `ALTER name TYPE VARCHAR(n)` on a text column, whose storage has no length."""
     name = alteration.column_of(Action.SET_TYPE)
     kind = " ".join(lexeme.text.upper() for lexeme in alteration.type)
     is_text = any(known.name.lower() == name and known.type == "VARCHAR" for known in table.columns)
@@ -275,7 +277,7 @@ def keeps_type(table: Table, alteration: Alteration) -> bool:
 
 
 def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] | None) -> Table:
-    """The table with the columns, the primary key and the key's names that its first shard has now."""
+    """Return the table with the columns, primary key and key column names that its first shard now has."""
     shape = shape_on(connection, table)
     changed = with_columns(table, shape.columns, shape.primary_key, renamed)
     check_keys(shape, changed.strategy, None)
@@ -285,7 +287,7 @@ def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] 
 def with_columns(
     table: Table, columns: tuple[Column, ...], primary_key: tuple[str, ...], renamed: tuple[str, str] | None
 ) -> Table:
-    """The table with the columns and the primary key that its shards have after an ALTER. Raises NotSupportedError."""
+    """Return the table with the columns and primary key of its altered shards. Raises NotSupportedError."""
     strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
     types = {column.name.lower(): column.type for column in columns}
     for key in strategy.key:
@@ -317,7 +319,7 @@ def _check_draws(connections: SessionConnections, alteration: Alteration) -> Non
 
 
 def _only_widens(table: Table, name: str, alteration: Alteration) -> bool:
-    """Whether an ALTER … TYPE of an integer or enum column keeps its values: it has no USING but a cast."""
+    """Return whether ALTER … TYPE keeps the values of an integer or enum shard key: any USING is only a cast."""
     kind = [lexeme.identifier.lower() for lexeme in alteration.type[-1:]]
     is_cast = [lexeme.identifier.lower() for lexeme in alteration.expression] in (
         [],
@@ -345,7 +347,7 @@ def _cannot_change_key(table: Table, column: str) -> NotSupportedError:
 def _alter_other(
     gateway: Gateway, connections: SessionConnections, sql: str, name: tuple[str, ...]
 ) -> Result:
-    """An ALTER of what is no table of the catalog: a view, a temporary table, or nothing that there is."""
+    """Run an ALTER whose target is not a catalog table: a view, a temporary table, or a missing object."""
     connection = connections.gateway
     view = None if gateway.is_elsewhere(name) else _view(gateway, name)
     if view is None:
@@ -375,7 +377,7 @@ def _alter_other(
 
 
 def _view(gateway: Gateway, name: tuple[str, ...]) -> Definition | None:
-    """The view of the catalog that a name means."""
+    """Return the catalog's view `name`, or None."""
     key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
     return next((known for known in gateway.catalog.definitions if known.key == key), None)
 

@@ -1,11 +1,11 @@
-"""ALTER TABLE and the keys that duckraft keeps.
+"""This module applies ALTER TABLE to the keys that duckraft enforces.
 
     ADD [CONSTRAINT c] FOREIGN KEY | UNIQUE | PRIMARY KEY …      DROP CONSTRAINT [IF EXISTS] c [CASCADE]
     ADD [COLUMN] name type REFERENCES | UNIQUE | PRIMARY KEY …   RENAME CONSTRAINT c TO d
     DROP, TYPE and DROP NOT NULL of columns that a key names
 
-Promises: a key that is added, or whose column gets another type, holds for the rows that are there.
-Leaves to others: what a key means (`kept_keys.py`, `unique_keys.py`), the rest of the alteration (`alter.py`).
+Existing rows are validated when a key is added or one of its columns changes type. `kept_keys.py` and `unique_keys.py`
+define the keys, and `alter.py` does the rest of the alteration.
 """
 
 from __future__ import annotations
@@ -45,10 +45,10 @@ from .unique_keys import check_constraint, free_name, is_global, is_kept, with_c
 
 @dataclass(frozen=True, slots=True)
 class AlteredKeys:
-    """What an ALTER TABLE does to the keys that duckraft keeps.
+    """This describes the effect of an ALTER TABLE on the keys that duckraft enforces.
 
-    dropped, retyped: the folded name of a column that goes, or gets another type. cascades: whether foreign keys that
-    refer to a column go with it.
+    `dropped` and `retyped` are the case-folded name of a column that is dropped or changes type. `cascades` says
+    whether foreign keys that reference a dropped column are dropped too.
     """
 
     foreign: Sequence[ForeignKeyClause] = ()
@@ -58,7 +58,7 @@ class AlteredKeys:
     cascades: bool = False
 
     def before(self, catalog: Catalog, table: Table) -> Catalog:
-        """The catalog without the keys that go with a column. Raises ProgrammingError if others refer to it."""
+        """Return the catalog without the dropped column's keys. Raises ProgrammingError if foreign keys need it."""
         name = self.dropped
         if name is None:
             return catalog
@@ -80,7 +80,7 @@ class AlteredKeys:
         )
 
     def partial_indexes(self, table: Table) -> list[str]:
-        """Those that must go since their condition names a column that is gone. table: as it was."""
+        """Return the partial indexes of the unaltered `table` that use the dropped column, and must be dropped too."""
         return [
             key.name for key in table.unique_keys if key.condition and self.dropped in columns_in(table, key)
         ]
@@ -88,9 +88,9 @@ class AlteredKeys:
     def after(
         self, gateway: Gateway, connections: SessionConnections, table: Table, writers: Writers | None
     ) -> Table:
-        """The altered table with the keys that come, all of which its rows keep. Raises errors.Error.
+        """Return the altered table with its new keys, after validating its rows. Raises errors.Error.
 
-        writers: those that see the alteration; None if no shard is altered.
+        `writers` are the writers that see the alteration, or None if no shard is altered.
         """
         if not (self.foreign or self.unique or self.retyped):
             return table
@@ -201,7 +201,7 @@ def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
 
 
 def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence[str], change: str) -> None:
-    """Put a catalog with other keys in force, together with a change to the columns of the primary key."""
+    """Publish a catalog with changed keys, and apply `change` to the primary key's `columns` along with it."""
     gateway, actions = context.gateway, [f"ALTER {quote_identifier(name)} {change}" for name in columns]
     if not actions or table.is_distributed:
         gateway.views.publish(catalog)

@@ -1,6 +1,6 @@
-"""All that it takes to make a table once more, empty, in another file or another database.
+"""This module captures everything that is needed to recreate a table, empty, in another file or database.
 
-Promises: keys, constraints, defaults, collations, indexes and comments are as DuckDB has them on the table's shards.
+Keys, constraints, defaults, collations, indexes and comments are as DuckDB has them on the table's shards.
 """
 
 from __future__ import annotations
@@ -38,11 +38,13 @@ _ASIDE = "__duckraft_rewritten"
 
 @dataclass(frozen=True, slots=True)
 class Blueprint:
-    """table: as the catalog of its database has it. columns_sql: the parenthesis of its CREATE TABLE.
+    """A `Blueprint` is the complete definition of a table.
 
-    indexes: (name, whether unique, what follows the table's name, comment). comments: on columns and, under the empty
-    name, on the table. unique_keys: the columns of its constraints that are. parents: the folded names of the tables to
-    which DuckDB keeps foreign keys for it.
+    - `table` is its catalog entry, and `columns_sql` the parenthesized part of its CREATE TABLE.
+    - `indexes` holds (name, is unique, SQL after the table's name, comment) for each index.
+    - `comments` holds the column comments, and the table's own under the empty name.
+    - `unique_keys` holds the columns of each unique constraint.
+    - `parents` holds the case-folded names of the tables referenced by foreign keys that DuckDB enforces.
     """
 
     table: Table
@@ -54,7 +56,7 @@ class Blueprint:
     parents: tuple[str, ...]
 
     def statements(self, schema: str) -> list[str]:
-        """What makes it. schema: quoted, with its database if that is needed."""
+        """Return the DDL that creates the table. `schema` is quoted, and qualified with its database if necessary."""
         name = f"{schema}.{quote_identifier(self.table.name)}"
         made = [f"CREATE TABLE {name} {self.columns_sql}"]
         for index, is_unique, keys, comment in self.indexes:
@@ -80,7 +82,7 @@ class Blueprint:
         return [*copy, f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
 
     def bare(self) -> Blueprint:
-        """That of a table which a query of all its rows would make."""
+        """Return the blueprint that CREATE TABLE AS would produce: columns and collations only."""
         table = replace(self.table, primary_key=(), constraint_names=(), replication="")
         columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
         return Blueprint(table, columns_sql, (), (), (), (), ())
@@ -93,13 +95,13 @@ class Blueprint:
         return replace(self, table=table, columns_sql=columns_sql, indexes=(), unique_keys=())
 
     def packed(self) -> tuple[Any, ...]:
-        """It as plain values."""
+        """Return the blueprint as a tuple of serializable values."""
         rest = (self.indexes, self.comments, self.unique_keys, self.generated, self.parents)
         return (table_to_json(self.table), self.columns_sql, *rest)
 
     @classmethod
     def unpacked(cls, values: tuple[Any, ...]) -> Blueprint:
-        """What `packed` was called on."""
+        """Rebuild a blueprint from the output of `packed`."""
         return cls(table_from_json(values[0]), *values[1:])
 
 

@@ -1,6 +1,7 @@
-"""COMMENT ON: comments of tables, columns and legacy indexes are in the shards, all others in the catalog.
+"""This module runs COMMENT ON.
 
-Leaves to others: saying the catalog's comments again when the database opens (`gateway/views.py`).
+Comments on tables, columns and legacy indexes are stored in the shards, and all others in the catalog.
+`gateway/views.py` reapplies the catalog's comments when the database opens.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def comment_on(context: Context, statement: Statement) -> Result:
     )
     kind, owner = parsed.kind, parsed.owner
     if not owner or gateway.is_elsewhere(owner):
-        # Of a column alone, DuckDB says what is wrong.
+        # DuckDB reports the error for a column without a table name.
         run_and_publish(gateway, connections, sql, None, None)
         return Result((), "COMMENT")
     distributed = with_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
@@ -59,7 +60,7 @@ def comment_on(context: Context, statement: Statement) -> Result:
 
 
 def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[str, int]) -> None:
-    """Comment on an index of the catalog. clause: the text from IS on, which DuckDB parses, and its offset."""
+    """Comment on a catalog index. `clause` is the SQL from IS on, which DuckDB parses, and its offset."""
     with empty_copy(gateway, table) as connection:
         execute(connection, Composed(((f"COMMENT ON TABLE {quote_identifier(table.name)} ", None), clause)))
         ((text,),) = duck.rows(
@@ -70,7 +71,7 @@ def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[s
 
 
 def _on_shards(gateway: Gateway, parsed: CommentOn) -> dict[int, list[Composed]]:
-    """The statement for each shard that has what the comment is about; none if that is in no shard."""
+    """Return the COMMENT statement for each shard that stores its target, if any does."""
     kind, owner, column = parsed.kind, parsed.owner, parsed.column
     targets: dict[int, str] = {}
     if kind == "INDEX":
@@ -90,7 +91,7 @@ def _on_shards(gateway: Gateway, parsed: CommentOn) -> dict[int, list[Composed]]
 
 
 def _kept(gateway: Gateway, connections: SessionConnections, parsed: CommentOn) -> Catalog | None:
-    """The catalog with the comment in it, if it is about something that the catalog keeps as a definition."""
+    """Return the catalog with the comment applied, or None if its target is not a catalog definition or sequence."""
     kind, owner, column, text = parsed.kind, parsed.owner, parsed.column, parsed.value_sql
     if text is None:
         return None

@@ -1,4 +1,4 @@
-"""The names that users give constraints, which DuckDB forgets: by their order in the table."""
+"""This module tracks user-given constraint names, which DuckDB discards, by their position in the table."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from ...storage import duck
 
 
 def some_names(names: Iterable[str]) -> tuple[str, ...]:
-    """The names for the catalog: none at all if all are empty."""
+    """Return the names as the catalog stores them: an empty tuple if all are empty."""
     found = tuple(names)
     return found if any(found) else ()
 
@@ -24,7 +24,7 @@ def some_names(names: Iterable[str]) -> tuple[str, ...]:
 def names_after(
     gateway: Gateway, connection: duck.Connection, table: Table, alteration: Alteration
 ) -> tuple[str, ...]:
-    """The names after an ALTER TABLE. connection: one that sees the table as it is now."""
+    """Return the constraint names after an ALTER TABLE. `connection` must see the altered table."""
     added = names_in(alteration.item) if alteration.item else []
     if not table.constraint_names and not any(added):
         return ()
@@ -33,7 +33,7 @@ def names_after(
     now = [one.text for one in constraints_of(connection, table)]
     known = [*table.constraint_names, *repeat("", len(texts) - len(table.constraint_names))]
     if len(now) == len(texts) and not alteration.item:
-        return some_names(known)  # Texts may have changed with the name of a column.
+        return some_names(known)  # Renaming a column may have changed the constraints' SQL.
     named, new = dict(zip(texts, known, strict=True)), iter(added)
     return some_names(named[text] if text in named else next(new, "") for text in now)
 

@@ -1,6 +1,6 @@
-"""Changes of definitions: which of the modules beside it runs a statement.
+"""This module dispatches each DDL statement to the module that runs it.
 
-Promises: a statement that raises leaves the catalog, the shards and the gateway as they were.
+A statement that fails leaves the catalog, the shards and the gateway unchanged.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ def _drop(context: Context, statement: Statement) -> Result:
 def _drop_others(
     connections: SessionConnections, names: Sequence[tuple[str, ...]], *, if_exists: bool
 ) -> None:
-    """Drop tables that are not of the catalog, all or none: temporary ones go last, for which nothing can be wrong."""
+    """Drop tables that are not in the catalog, all or none. Temporary tables go last, since they cannot fail."""
     temporary = {
         name
         for (name,) in duck.rows(

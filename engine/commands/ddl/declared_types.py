@@ -1,4 +1,4 @@
-"""The declared types of a table's columns, which are in the catalog alone, while DuckDB changes the table."""
+"""This module preserves the declared types of columns, which only the catalog stores, across DDL."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def with_declared(
     declared: Mapping[str, str] | None = None,
     renamed: tuple[str, str] | None = None,
 ) -> tuple[Column, ...]:
-    """The columns, as DuckDB lists them, with their declared types.
+    """Add declared types to the `columns` that DuckDB lists.
 
-    before: those from which they come, which keep theirs along with DuckDB's type. declared: of the columns that the
-    statement gives a type, by folded name. renamed: (old, new) of a column.
+    A column keeps its declared type from `before` if its DuckDB type is unchanged. `declared` holds the types that the
+    statement declares, by case-folded name. `renamed` is a column's (old, new) name.
     """
     known = {folded(column.name): column for column in before}
     if renamed is not None and folded(renamed[0]) in known:
@@ -42,7 +42,7 @@ def with_declared(
 
 
 def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tuple[Column, ...]:
-    """Returns the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
+    """Return the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
     enums = declared_enums(gateway, sql)
     return tuple(
         replace(one, enum=found[0])
@@ -53,7 +53,7 @@ def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tu
 
 
 def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str], str]]:
-    """Returns the key of the enum and DuckDB's type for each column that DDL gives an enum or an array of one."""
+    """Return the enum's key and DuckDB's type for each column that DDL declares as an enum or an array of one."""
     types = {one.key[1:]: one.sql for one in gateway.catalog.definitions if one.kind == "TYPE"}
     lexemes = significant(sql) if types else []
     found = {}
@@ -68,12 +68,12 @@ def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str
 
 
 def origin_comment(query: str) -> str:
-    """A comment by which `copied_columns` knows a query that has been replaced with its rows."""
+    """Return a comment from which `copied_columns` recovers a query that has been replaced with its rows."""
     return f"/* duckraft rows of {query.encode().hex()} */"
 
 
 def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
-    """The columns of a table that a CREATE TABLE AS takes as they are, under their new names."""
+    """Return the source columns that a CREATE TABLE AS copies unchanged, under their new names."""
     if origin := _ORIGIN.search(query or ""):  # Forwarding to the primary replaces the query a second time.
         return copied_columns(gateway, bytes.fromhex(origin[1]).decode(errors="replace"))
     reader = Reader(query or "")

@@ -1,4 +1,4 @@
-"""Statements that define something, one at a time: each by itself, or as a part of the session's transaction."""
+"""This module runs DDL statements one at a time, in autocommit mode or within the session's transaction."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ _STAYS = Notice(
 
 
 def define(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """CREATE, DROP, ALTER."""
-    from . import ddl  # Late: it needs the planner.
+    """Run CREATE, DROP or ALTER."""
+    from . import ddl  # Imported lazily: it needs the planner.
 
     fill_system_tables(context.gateway, statement.text)
     if statement.kind is StatementKind.CREATE_DEFINITION:
@@ -74,7 +74,7 @@ def _note_text(context: Context, name: str, sql: str) -> None:
 
 
 def _is_beside(context: Context, statement: Statement) -> bool:
-    """Whether it is about something temporary, or in an attached database."""
+    """Return whether a statement's target is temporary or in an attached database."""
     if statement.is_temporary:
         return True
     if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement):
@@ -86,7 +86,7 @@ def _is_beside(context: Context, statement: Statement) -> bool:
 
 
 def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
-    """Run such a statement inside a transaction, whose ROLLBACK drops what it makes; other definitions stay."""
+    """Run DDL on a temporary or attached object in a transaction. ROLLBACK only drops the objects that it creates."""
     connections, name = context.connections, (statement.target or ("",))[-1]
     if statement.kind is StatementKind.CREATE_TABLE:
         run = partial(seeing_own, context, statement.text, run)
@@ -109,18 +109,18 @@ def changing_definitions(
     is_own: bool = False,
     wait: Callable[[DdlScope], object] | None = None,
 ) -> Iterator[None]:
-    """While a statement changes definitions, with its table locks and the write lock. Raises errors.Error.
+    """Hold a DDL statement's table locks and the write lock inside the block. Raises errors.Error.
 
-    is_own: the session's, which need no table locks. wait: as in `Defining.lock`.
+    `is_own` means that the objects belong to the session and need no table locks. `wait` is passed to `Defining.lock`.
     """
     gateway, transactions = context.gateway, context.connections.transactions
     if gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
-        raise takes_no_changes()  # Before anything is changed at the gateway.
+        raise takes_no_changes()  # Fail before anything is changed at the gateway.
     if is_own:
         with gateway.write_lock:
             yield
         return
-    from .lock_scope import scope_of  # Late: these need the planner.
+    from .lock_scope import scope_of  # Imported lazily: these need the planner.
     from .transactional.statements import in_transaction
 
     find_scope = partial(scope_of, context, statement)
@@ -133,7 +133,8 @@ def changing_definitions(
     scope = transactions.definitions.lock(transaction, find_scope, wait)
     with in_transaction(context, transaction, statement), _noting(gateway, scope):
         yield
-    if statement.object_kind == "TABLE" and not was_global:  # Others may write while a view's state is built.
+    # Other sessions may write while a view's state is built.
+    if statement.object_kind == "TABLE" and not was_global:
         transactions.definitions.acquire(transaction, DdlScope().locks)
         locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
 

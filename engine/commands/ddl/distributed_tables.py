@@ -1,7 +1,4 @@
-"""The catalog's side of DDL on distributed tables.
-
-Leaves to others: what the groups do about it (`cluster/distributed`).
-"""
+"""This module is the catalog's side of DDL on distributed tables. `cluster/distributed` handles the groups."""
 
 from __future__ import annotations
 
@@ -17,14 +14,14 @@ from ...parser.statement import Statement
 
 
 def alter_in_groups(context: Context, table: Table, sql: str) -> None:
-    """As `GroupDdl.alter`."""
+    """Apply DDL in the groups of a distributed table, through `GroupDdl.alter`."""
     if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
         raise MovedError
     context.group_ddl.alter(table, sql)
 
 
 def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
-    """Whether a statement drops a macro that shadows a built-in function."""
+    """Return whether a statement drops a macro that shadows a built-in function."""
     if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
         return False
     name = (statement.target or ("",))[-1].lower()
@@ -32,7 +29,7 @@ def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
 
 
 def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
-    """Refuse such a DROP while a table moves to a group that has none yet, and so would keep its copy."""
+    """Refuse to drop a macro that shadows a built-in while a table moves to an empty group, which would keep a copy."""
     moving = {group for task in gateway.catalog.resharding.unfinished for group in task.groups}
     empty = moving.difference(*(one.groups for one in gateway.catalog.grouped.values()))
     if empty and uncovers_built_in(gateway, statement):
@@ -44,7 +41,7 @@ def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
 
 
 def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
-    """The distributed table that has an index of this name."""
+    """Return the distributed table that has an index of this name, or None."""
     schema, index = map(str.lower, gateway.schema_and_name(name))
     tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
     return next(
@@ -53,12 +50,12 @@ def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
 
 
 def aside_name(table: Table) -> str:
-    """What groups call a table while they still have the one that it replaces."""
+    """Return the temporary name that a replacement table has in its groups while the old table exists."""
     return f"duckraft replacement {table.version}"
 
 
 def given_up(catalog: Catalog, one: GroupedTable) -> Catalog:
-    """The catalog without a table over groups, and with the note that these are to drop it."""
+    """Return the catalog without a distributed table, and with strays that make its groups drop it."""
     names = [one.table.name] if one.change is None else [one.table.name, aside_name(one.table)]
     left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
     return catalog.without_grouped(one).with_strays(catalog.strays | left)

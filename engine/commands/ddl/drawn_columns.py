@@ -1,9 +1,10 @@
-"""ALTER TABLE … ADD COLUMN with a default that draws from a sequence, which a shard cannot, or that reads the clock,
-which each would at another moment.
+"""This module runs ALTER TABLE … ADD COLUMN with a default that uses a sequence or the clock.
 
-The column is added without it, filled by an UPDATE, which sees to both, and then gets its default.
-Likewise, ALTER … TYPE … USING evaluates a volatile expression once for all copies of a distributed reference table.
-Promises: the steps are one transaction, or parts of the session's. The UPDATE fires no triggers.
+A shard cannot draw from a sequence, and each shard would read the clock at a different time. So the column is added
+without its default, filled by an UPDATE, and then given the default. Likewise, ALTER … TYPE … USING evaluates a
+volatile expression once for all copies of a distributed reference table.
+
+The steps run in one transaction, or in the session's. The UPDATE fires no triggers.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENC
 
 
 def drawn_column(context: Context, statement: Statement) -> Callable[[], Result] | None:
-    """What runs such an ALTER of a table of the catalog, and raises errors.Error; None for every other statement."""
+    """Return a function that runs an ALTER in several steps, or None if it needs none.
+
+    The function raises errors.Error.
+    """
     alteration = statement.alteration
     table = context.gateway.find_listed(alteration.table or ("",))
     if table is None or alteration.is_field or is_about_temporary(context, statement):
@@ -53,7 +57,7 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
     if (first := find_word(lexemes, "DEFAULT", start=1)) is None:
         return None
     if lexemes[first - 1].upper == "SET" or first + 1 == len(lexemes):
-        return None  # What a foreign key does, or nothing that DuckDB takes.
+        return None  # This is a foreign key's SET DEFAULT, or a syntax error.
     end = _end_of_default(lexemes, first + 1)
     default = alteration.sql(lexemes[first + 1 : end])
     if not (draws(default) or instants(default) or _differs_by_copy(context, table, default)):
@@ -79,7 +83,7 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
 
 
 def _differs_by_copy(context: Context, table: Table, expression: str) -> bool:
-    """Whether groups that each have a copy of the table might compute different values."""
+    """Return whether the groups that each have a copy of the table might compute different values."""
     is_volatile = unsteady_call(significant(expression)) is not None or context.gateway.calls_macro(
         expression
     )
@@ -87,12 +91,12 @@ def _differs_by_copy(context: Context, table: Table, expression: str) -> bool:
 
 
 def _calls_error(expression: str) -> bool:
-    """TRY does not accept such an expression, so `conversions.py` cannot keep it away from deleted rows."""
+    """Return whether an expression calls error(). TRY rejects that, so `conversions.py` cannot handle it."""
     return any(one.upper == "ERROR" and then.text == "(" for one, then in pairwise(significant(expression)))
 
 
 def _retype(context: Context, table: Table, alteration: Alteration, using: Lexeme) -> Result:
-    """Compute the new values in a column of their own."""
+    """Change a column's type by computing the new values in a temporary column."""
     target, sql = user_table(table), alteration.text
     with one_transaction(context), at_position(using.start + 1):
         context.run(f"ALTER TABLE {target} ADD COLUMN {_NEW_VALUE} {alteration.sql(alteration.type)}")
@@ -103,7 +107,7 @@ def _retype(context: Context, table: Table, alteration: Alteration, using: Lexem
 
 
 def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
-    """The index behind the expression that begins at `first`."""
+    """Return the index just after the expression that begins at `first`."""
     depth = 0
     for index in range(first, len(lexemes)):
         word = lexemes[index].upper or lexemes[index].text
@@ -114,7 +118,7 @@ def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
 
 
 def _not_null(lexemes: list[Lexeme]) -> list[int]:
-    """Where NOT NULL stands outside of parentheses."""
+    """Return the indexes of each NOT NULL outside parentheses."""
     return [
         at for at in outermost(lexemes[:-1]) if (lexemes[at].upper, lexemes[at + 1].upper) == ("NOT", "NULL")
     ]

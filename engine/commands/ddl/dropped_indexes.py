@@ -1,9 +1,10 @@
-"""Indexes that did not take a row which a log had: a shard was opened without them, and so are the others.
+"""This module drops on all shards an index that rejected a row during one shard's WAL replay.
 
-Versions that did not ask the index first have logged such rows. Who wrote one was told that it is committed, so it
-stays; what the index had is in the table, and it can be made again once its expression has a value for every row.
-Promises: every shard of a table has the same indexes again, and the log of the program says which one is gone and why.
-Leaves to others: finding them (`transactions/recovery.py`).
+Earlier releases could log a row without checking expression indexes first. The client was told that the row is
+committed, so it stays. The index can be recreated once its expression succeeds for every row.
+
+Afterwards all shards of a table have the same indexes again, and the server log names each dropped index and the
+reason. `transactions/recovery.py` finds these indexes.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
         for index in {(one.schema, one.name): one for one in indexes}.values():
             table = gateway.catalog.table(index.schema, index.table)
             if table is not None:
-                # Also where it is gone: its log has to say so, or it might be there when that is read again.
+                # Include the shard that has lost it: unless its WAL records the drop, a later replay might keep the
+                # index.
                 statements = {
                     home: [Composed(((f"DROP INDEX IF EXISTS {index.on(home).qualified}", None),))]
                     for home in table.homes
@@ -39,7 +41,7 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
 
 
 def warn(index: ExpressionIndex) -> None:
-    """Say in the log of the program which index is gone, and why."""
+    """Log which index was dropped, and why."""
     log.warning(
         'dropped index "%s" of table "%s" because its expression %s fails for a committed row; correct the '
         "row, then recreate the index",

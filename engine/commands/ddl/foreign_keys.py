@@ -1,7 +1,7 @@
-"""What depends on a table by foreign keys, and so keeps it, a column or a unique key from being dropped.
+"""This module finds the foreign keys that prevent dropping a table, a column or a unique key.
 
-Tables that were made before catalog format 10 may have foreign keys that DuckDB keeps inside each shard.
-Leaves to others: making keys (`kept_keys.py`).
+Tables created before catalog format 10 may have foreign keys that DuckDB enforces inside each shard. `kept_keys.py`
+creates foreign keys.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from ...gateway.shards.definitions import children_of
 
 
 def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: bool = False) -> None:
-    """Refuse to drop tables to which a table that stays refers. Raises ProgrammingError.
+    """Refuse to drop tables that a remaining table references. Raises ProgrammingError.
 
-    cascade: foreign keys that duckraft keeps may go with them.
+    With `cascade`, the foreign keys that duckraft enforces may be dropped along with them.
     """
     dropped = {table.key for table in tables}
     for table in tables:
@@ -35,7 +35,7 @@ def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: b
 
 
 def keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
-    """The foreign keys that duckraft keeps by which other tables refer to this one, with their tables."""
+    """Return (child, key) for each foreign key, enforced by duckraft, from another table to this one."""
     return [
         (child, key)
         for child in catalog.listed_tables()
@@ -47,9 +47,10 @@ def keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
 def without_keys_on(
     catalog: Catalog, table: Table, is_hit: Callable[[set[str]], bool], what: str, *, cascade: bool = False
 ) -> Catalog:
-    """The catalog without the foreign keys that refer to something of a table which is dropped.
+    """Return the catalog without the foreign keys that reference a dropped column or key of `table`.
 
-    is_hit: whether that goes for one to these columns, folded. Without cascade any such key is a ProgrammingError.
+    `is_hit` gets a key's case-folded parent columns and returns whether it is affected. Without `cascade`, an affected
+    key raises ProgrammingError.
     """
     for child in list(catalog.listed_tables()):
         hit = [

@@ -1,8 +1,7 @@
-"""Alterations that DuckDB refuses for the indexes of a table: these are dropped before, and made again behind.
+"""This module drops and recreates a table's indexes around an ALTER that DuckDB refuses because of them.
 
-All of it is one change of the shards, so the table is never seen without its indexes. If that does not help either, the
-table is made anew (`table_rebuild.py`).
-Leaves to others: what the alteration is (`alter.py`), how shards change together (`shard_changes.py`).
+All of this is one atomic change of the shards (`shard_changes.py`), so the table is never seen without its indexes. If
+DuckDB still refuses, the table is rebuilt (`table_rebuild.py`). `alter.py` supplies the alteration.
 """
 
 from __future__ import annotations
@@ -45,13 +44,13 @@ def change_indexed(
 ) -> None:
     """Alter a table as `change_shards` does, whatever indexes it has. Raises errors.Error.
 
-    name: the table's new one. renamed: (old, new) of a column. unique: the key that it adds, if any. rebuild: says how
-    the table is to be made anew if DuckDB cannot alter it.
+    `name` is the table's new name, `renamed` a column's (old, new) name, and `unique` the key that is added, if any.
+    `rebuild` returns how to rebuild the table if DuckDB cannot alter it.
     """
 
     def checked(writers: Writers) -> Catalog:
-        """An index that was made again may not take rows with other values, and DuckDB says so only at its commit."""
-        # While a table has a new name that is not committed, DuckDB lists the indexes of no database.
+        """Check that the recreated indexes accept the altered rows, which DuckDB would only do at commit."""
+        # While a table rename is uncommitted, DuckDB cannot list the indexes of any database.
         if name is None and renamed is None:
             for writer in writers.values():
                 check_indexes_made(writer)
@@ -94,7 +93,7 @@ def change_indexed(
 
 
 def _explained(error: Error) -> Error:
-    """The error, with what the table's foreign keys must have to do with it by now."""
+    """Add a hint about foreign keys, which are the only remaining cause of such an error."""
     if error.sqlstate == _HAS_DEPENDENTS:
         error.hint = "DuckDB cannot alter a table that other tables reference. Drop their foreign keys first."
     elif error.sqlstate == "23503":
@@ -113,7 +112,7 @@ def _with_indexes(
     name: str,
     renamed: tuple[str, str] | None,
 ) -> list[Composed]:
-    """What alters a shard of the table, between what drops its indexes and what makes them again."""
+    """Return the statements that drop a shard's indexes, alter it, and recreate the indexes."""
     renaming = (name, renamed)
     if isinstance(change, Rebuilt):
         before, behind = around_indexes(gateway, table, number, renaming, change.keeps)
@@ -131,9 +130,9 @@ def around_indexes(
     renaming: tuple[str | None, tuple[str, str] | None] = (None, None),
     keeps: Callable[[str], bool] = lambda _: True,
 ) -> tuple[list[Composed], list[Composed]]:
-    """What drops the indexes of a shard of the table, and what makes them again.
+    """Return the statements that drop a shard's indexes, and those that recreate them.
 
-    renaming: the name that the table has by then, and (old, new) of a column. keeps: whether an index is made again.
+    `renaming` holds the table's new name and a column's (old, new) name. `keeps` selects the indexes to recreate.
     """
     name, renamed = renaming
     with gateway.asking() as connection:
@@ -156,7 +155,7 @@ def _ours(text: str) -> Composed:
 
 
 def made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
-    """A CREATE INDEX on this table, which stands there by its full name; its column may have been renamed."""
+    """Rewrite a CREATE INDEX for the qualified name `table`, and for a renamed column, if any."""
     lexemes = significant(sql.rstrip("; "))
     at = next(index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON")
     _, behind = name_at(lexemes, at) or ((), at + 1)

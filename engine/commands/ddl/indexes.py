@@ -1,8 +1,7 @@
-"""CREATE INDEX and DROP INDEX. For a table with bare shards they change only the catalog.
+"""This module runs CREATE INDEX and DROP INDEX. For a table with bare shards, they change only the catalog.
 
-A legacy table has a DuckDB index on each shard. DuckDB has no partial indexes, and sees one shard. So there the index
-of a global key covers all rows and is not unique; the catalog has the key.
-Leaves to others: how the shards change together (`shard_changes.py`).
+A legacy table has a DuckDB index on each shard (`shard_changes.py`). DuckDB has no partial indexes, and sees only one
+shard. So there the index of a global key covers all rows and is not unique, and the catalog records the key.
 """
 
 from __future__ import annotations
@@ -91,7 +90,7 @@ def _create_in_catalog(context: Context, table: Table, name: str, create: Compos
 def _without_kept_key(
     gateway: Gateway, connections: SessionConnections, table: Table, statement: Statement
 ) -> tuple[str, Table]:
-    """A CREATE INDEX as the shards get it, and the table with the unique key that they cannot keep, if it is one.
+    """Return a CREATE INDEX for the shards, and the table with any unique key that they cannot enforce.
 
     Raises errors.Error, also if the rows violate that key.
     """
@@ -120,7 +119,7 @@ def drop_index(context: Context, statement: Statement) -> Result:
     bare = None if place is None else gateway.catalog.table_with_index(*place)
     homes = {} if place is None or bare else homes_of_index(gateway.instance, gateway.catalog, place)
     if not (bare or homes or distributed) or len(statement.listed_names or ()) > 1:
-        duck.execute(connections.gateway, sql)  # Which says what is wrong.
+        duck.execute(connections.gateway, sql)  # DuckDB reports any error.
         return Result((), "DROP INDEX")
     statements = {
         number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
@@ -138,7 +137,7 @@ def drop_index(context: Context, statement: Statement) -> Result:
 
 
 def drop_unique_index(context: Context, table: Table, name: str) -> bool:
-    """Drop the index that keeps a unique key of a table; whether there is one of this name. Raises errors.Error."""
+    """Drop a table's unique index `name`, and return whether it existed. Raises errors.Error."""
     if _unique_columns(context.gateway, table, name) is None:
         return False
     drop_index(context, Statement(f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}"))
@@ -146,7 +145,7 @@ def drop_unique_index(context: Context, table: Table, name: str) -> bool:
 
 
 def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) -> Catalog:
-    """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
+    """Return the catalog without an index's unique key, if any. Raises ProgrammingError if a foreign key needs it."""
     catalog = gateway.catalog
     parents = {key.parent_key for table in catalog.listed_tables() for key in table.foreign_keys}
     for table in catalog.listed_tables():
@@ -166,7 +165,7 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
 
 
 def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...] | None:
-    """The columns that an index of a table keeps unique for all rows; None if it is no unique index."""
+    """Return the columns that an index makes unique across all rows, or None if it is not a unique index."""
     for key in table.unique_keys:
         if key.kind is KeyKind.INDEX and key.name.lower() == name.lower():
             return key.columns if key.is_plain else ()
@@ -178,7 +177,7 @@ def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...
 def _change(
     gateway: Gateway, connections: SessionConnections, statements: dict[int, list[Composed]], catalog: Catalog
 ) -> None:
-    """Change the shards, and have the catalog take the tables of this one."""
+    """Run `statements` on the shards, and publish the tables of `catalog`."""
     before = gateway.catalog.version
     change_shards(
         gateway,

@@ -1,9 +1,8 @@
-"""Foreign keys, which duckraft keeps itself: how they come into the catalog, and go.
+"""This module adds, updates and removes the catalog's foreign keys, which duckraft enforces itself.
 
-DuckDB's own see one file, would not let a row change that others refer to, nor be checked at COMMIT. So the tables on
-the shards are made without them, and the catalog says what they are.
-Promises: in a catalog that these functions give, the table and the columns that a key refers to are there, and unique.
-Leaves to others: checking rows (`gateway/constraints/`).
+DuckDB's own foreign keys see only one file, block updates of referenced rows, and cannot be deferred. So the shards'
+tables are created without them. In every catalog returned here, the referenced tables and columns exist and are unique.
+`gateway/constraints/` checks the rows.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _NUMBERS = INTEGER_TYPES | {"FLOAT", "DOUBLE"}
 
 
 def without_keys(create: CreateTable) -> tuple[CreateTable, list[ForeignKeyClause]]:
-    """A CREATE TABLE with blanks in the place of its foreign keys, and these. Raises errors.Error."""
+    """Return a CREATE TABLE with its foreign keys blanked out, and their clauses. Raises errors.Error."""
     text, found = cut_foreign_keys(create.columns_sql, blanks=True)
     moved = [replace(clause, position=clause.position + create.columns_start) for clause in found]
     return replace(create, columns_sql=text), moved
@@ -45,9 +44,9 @@ def with_declared_keys(
     keys: Sequence[Sequence[str]],
     clauses: Iterable[ForeignKeyClause],
 ) -> tuple[Table, str]:
-    """A new table with its global and foreign keys, and its column list without them. Raises errors.Error.
+    """Return a new table with its global and foreign keys, and its column list without them. Raises errors.Error.
 
-    columns_sql, clauses: from `without_keys`. keys: the columns of all its unique constraints.
+    `columns_sql` and `clauses` come from `without_keys`. `keys` holds the columns of all its unique constraints.
     """
     columns_sql, unique = without_unique_keys(columns_sql, partial(is_global, table))
     columns_sql = without_timing(columns_sql)
@@ -65,9 +64,9 @@ def with_keys(
     clauses: Iterable[ForeignKeyClause],
     taken: Collection[str] = (),
 ) -> Table:
-    """A table with more foreign keys. Raises errors.Error.
+    """Return a table with the foreign keys of `clauses` added. Raises errors.Error.
 
-    own_keys: its columns that DuckDB's constraints keep unique together. taken: the names of DuckDB's constraints.
+    `own_keys` holds the columns of its DuckDB unique constraints, and `taken` the names of DuckDB's constraints.
     """
     for clause in clauses:
         key = _resolved(gateway, table, own_keys, clause, taken)
@@ -90,7 +89,7 @@ def check_types(child: Table, key: ForeignKey, parent: Table, position: int | No
 
 
 def without_keys_to(catalog: Catalog, gone: Iterable[Table]) -> Catalog:
-    """The catalog without the foreign keys of other tables that refer to these."""
+    """Return the catalog without other tables' foreign keys to the tables in `gone`."""
     names = {table.key for table in gone}
     for table in list(catalog.listed_tables()):
         kept = tuple(key for key in table.foreign_keys if key.parent_key not in names)
@@ -100,7 +99,7 @@ def without_keys_to(catalog: Catalog, gone: Iterable[Table]) -> Catalog:
 
 
 def with_table_renamed(catalog: Catalog, old: Table, new: Table) -> Catalog:
-    """The catalog in which keys that referred to a table know its new name. `new` is in it already."""
+    """Update the foreign keys that reference a renamed table. `catalog` must already contain `new`."""
 
     def renamed(key: ForeignKey) -> ForeignKey:
         return replace(key, parent=(new.schema, new.name)) if key.parent_key == old.key else key
@@ -109,7 +108,7 @@ def with_table_renamed(catalog: Catalog, old: Table, new: Table) -> Catalog:
 
 
 def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str) -> Catalog:
-    """The catalog in which keys know a column of a table by its new name."""
+    """Return the catalog with all keys updated for a renamed column."""
 
     def of(names: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(after if name.lower() == before.lower() else name for name in names)
@@ -146,7 +145,7 @@ def _resolved(
     clause: ForeignKeyClause,
     taken: Collection[str],
 ) -> ForeignKey:
-    """What a clause means. Raises errors.Error."""
+    """Resolve and validate a foreign key clause. Raises errors.Error."""
     beside = (table.schema.lower(), clause.parent[-1].lower())
     is_beside = len(clause.parent) == 1 and (beside == table.key or beside in gateway.placed.tables)
     schema, name = gateway.schema_and_name(beside if is_beside else clause.parent)

@@ -52,7 +52,7 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
 def local_key(
     table: Table, clause: UniqueClause, place: LocalDeclaration, required: Collection[str]
 ) -> UniqueKey:
-    """Return the key of a clause. required: the folded names of the columns that are NOT NULL without it."""
+    """Return a clause's key. `required` holds the case-folded names of the columns that are NOT NULL without it."""
     kind, columns = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, spelled(table, clause.columns)
     implied = tuple(
         at for at, name in enumerate(columns) if clause.is_primary and name.lower() not in required

@@ -120,7 +120,7 @@ def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
         native = native_names()
         if gateway.has_foreign_functions or key[1] in native.scalars or key[1] in native.tables:
             return _GLOBAL
-    # An index may still name an earlier one of this name.
+    # An index may still refer to an earlier macro or type of this name.
     return DdlScope(
         {table.key for table in tables_naming(gateway, Definition(kinds[0], *key, statement.text))}
     )

@@ -1,6 +1,6 @@
-"""Views, macros, types and schemas: made at the gateway, and kept as text for the next time the database opens.
+"""This module creates views, macros, types and schemas at the gateway, and saves their SQL for the next startup.
 
-Promises: what the catalog keeps and what the gateway has change together or not at all.
+The catalog and the gateway change together or not at all.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def create_definition(
 
 
 def drop_definition(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
-    """Run a DROP of a view, macro, function or type, or of what DuckDB alone knows. The caller holds the write lock."""
+    """Drop a view, macro, function or type, or an object that only DuckDB knows. The caller holds the write lock."""
     sql = statement.text
     kind, name = statement.object_kind, statement.name
     stored = {"FUNCTION": "MACRO", "FUNCTION TABLE": "MACRO TABLE"}.get(kind, kind)
@@ -99,9 +99,9 @@ def drop_definition(gateway: Gateway, connections: SessionConnections, statement
 
 
 def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
-    """Before definitions go: bring into the shards' files what could not be run again without them after a crash.
+    """Checkpoint before dropping objects that WAL replay might need after a crash.
 
-    Raises errors.Error: 55006 while a reader is in the way of that.
+    Raises errors.Error, with 55006 if a reader blocks the checkpoint.
     """
     needed = [known for known in gone if is_named_in_logs(known)]
     if not needed:
@@ -121,7 +121,7 @@ def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
 
 
 def is_named_in_logs(definition: Definition) -> bool:
-    """Whether the shards' logs may name it: a CREATE TABLE such a type, or an ALTER a macro that it calls."""
+    """Return whether the WAL may refer to an object, such as a type in CREATE TABLE or a macro in ALTER."""
     return definition.kind in ("TYPE", "MACRO") and definition.name != TABLE_FENCE
 
 
@@ -132,9 +132,9 @@ def run_and_publish(
     parameters: Parameters,
     catalog_after: Callable[[], Catalog] | None,
 ) -> None:
-    """Run the user's text at the gateway; it takes effect only if the catalog that follows from it was saved.
+    """Run the user's SQL at the gateway, and commit it only after the resulting catalog has been saved.
 
-    catalog_after: called when the text has run and is not committed; None if it leaves the catalog as it is.
+    `catalog_after` is called between execution and commit. It is None if the catalog does not change.
     """
     connection = connections.gateway
     duck.begin(connection)
@@ -149,7 +149,7 @@ def run_and_publish(
 
 
 def _fix_names(gateway: Gateway, connection: duck.Connection, definition: Definition) -> None:
-    """Make anew what its user's text has just made, if its names could mean something else in another session."""
+    """Recreate a new object with qualified names if they could resolve differently in another session."""
     (known,) = mentioning(connection, [definition])
     statements = fixed(connection, KnownNames.of(gateway.catalog), known)
     if statements != [definition.sql]:
@@ -160,23 +160,23 @@ def _fix_names(gateway: Gateway, connection: duck.Connection, definition: Defini
 
 
 def _type_text(connection: duck.Connection, schema: str, name: str) -> str:
-    """The text that makes this type again, whatever becomes of the query or of the types that it was made from."""
+    """Return a CREATE TYPE that does not depend on the query or the types that the type was created from."""
     qualified = f"{HOME}.{quote_identifier(schema)}.{quote_identifier(name)}"
     described = duck.rows(connection, f"DESCRIBE SELECT CAST(NULL AS {qualified})")[0][1]
     return f"CREATE TYPE {qualified} AS {described}"
 
 
 def _place(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[str, str]:
-    """(schema, name) under which the catalog keeps it; schemas are kept as if they were in main."""
+    """Return an object's (schema, name) in the catalog. Schemas are stored as if they were in main."""
     return ("main", name[-1]) if kind == "SCHEMA" else gateway.schema_and_name(name)
 
 
 def _is_nested(gateway: Gateway, name: tuple[str, ...]) -> bool:
-    """Whether the name of a schema begins with that of a schema of this database."""
+    """Return whether a schema's name is qualified with another schema of this database."""
     parts = name[1:] if name[0].lower() == HOME and len(name) > 1 else name
     return len(parts) > 1 and gateway.has_schema(parts[0])
 
 
 def is_elsewhere(gateway: Gateway, kind: str, name: tuple[str, ...]) -> bool:
-    """Whether a definition is in another database than this one."""
+    """Return whether an object is in another database."""
     return gateway.is_elsewhere((*name, "") if kind == "SCHEMA" and len(name) > 1 else name)

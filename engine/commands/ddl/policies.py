@@ -63,7 +63,7 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
     calls: dict[str, str] = {}
 
     def shield(_: SessionValue, call: str) -> str:
-        """The dialect would replace the call by its value in this session."""
+        """Hide a call from the dialect, which would replace it with its value in this session."""
         calls[marker := f"'duckraft session value {len(calls)}'"] = call
         return f"lower({marker})"
 

@@ -1,8 +1,7 @@
-"""Opening an existing database: what a crash interrupted is undone or finished, then everything is shown.
+"""This module undoes or finishes interrupted DDL when a database opens, and then creates the gateway's objects.
 
-Promises: after it, each table is as before or as after the statement that was interrupted, its definition at least
-(its rows too, if the statement was about one table as a whole). A standby leaves what its source had half done as it
-is: the rest may still come.
+Afterwards each table's schema is as before or as after the interrupted statement. So are its rows, if the statement
+affected one table as a whole. A standby leaves its source's unfinished DDL alone, since the rest may still arrive.
 """
 
 from __future__ import annotations
@@ -29,9 +28,9 @@ log = logging.getLogger("duckraft.recovery")
 
 
 def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool = True) -> None:
-    """Attach the shards, finish what a crash interrupted, and show tables and definitions. Raises errors.Error.
+    """Attach the shards, finish interrupted work, and create the gateway's objects. Raises errors.Error.
 
-    loads_prepared: False for a restart of DuckDB, through which prepared transactions keep their locks.
+    `loads_prepared` is False for a restart of DuckDB, through which prepared transactions keep their locks.
     """
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)
@@ -45,14 +44,14 @@ def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool 
 
 
 def settle_definitions(gateway: Gateway) -> None:
-    """Keep or undo what a transaction had defined that is no more. What fails now, the next change tries again."""
+    """Commit or undo the DDL of a transaction that has ended. If that fails, the next write tries again."""
     uncommitted = gateway.catalog.uncommitted
     if uncommitted is None or gateway.catalog.standby is not None:
         return
     gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
     transaction = gateway.transactions.active.get(uncommitted.transaction)
     if transaction is not None and transaction.state in (State.PREPARED, State.COMMITTING):
-        return  # One that is committing through a restart of DuckDB may be about to become prepared.
+        return  # A transaction that is committing during a DuckDB restart may be about to become prepared.
     try:
         definitions.end()
     except Error as error:
@@ -60,7 +59,7 @@ def settle_definitions(gateway: Gateway) -> None:
 
 
 def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:
-    """Attach the shards, and make what their logs may name. Raises errors.Error."""
+    """Attach the shards, and create the schemas, types and macros that WAL replay may need. Raises errors.Error."""
     catalog = gateway.catalog
     directory.check_shard_files(known.file for known in catalog.shards if known.file)
     for known in catalog.shards:
@@ -75,15 +74,15 @@ def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:
 def show_all(
     gateway: Gateway, finish: Callable[[], None] = lambda: None, *, is_changing: bool = False
 ) -> None:
-    """Show sequences, tables, and what reads them, once the shards are up to date. Raises errors.Error.
+    """Create the gateway's sequences, views and table macros, once the shards are up to date. Raises errors.Error.
 
-    finish: does what is still to be done on the shards. is_changing: they may have DDL that the catalog lacks, so
-    tables that do not match it are left out.
+    `finish` completes any remaining work on the shards. `is_changing` means that they may have DDL that the catalog
+    lacks, so tables that do not match it are skipped.
     """
     if gateway.catalog.standby is None:
         gateway.sequences.restore()
         finish()
-    else:  # It draws from no sequence, and may go back to a catalog that has others.
+    else:  # A standby draws from no sequence, and may revert to a catalog with different ones.
         finish()
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
@@ -105,7 +104,7 @@ def _show_schemas(gateway: Gateway) -> None:
 
 
 def settle_tables(gateway: Gateway) -> None:
-    """Finish replacements that were decided; sweep away what was being made or dropped."""
+    """Finish decided table replacements, and remove tables that were being created or dropped."""
     if gateway.catalog.standby is not None:
         return
     unfinished: list[Table] = []

@@ -1,9 +1,10 @@
-"""Indexes on expressions that a macro or a type of the user's is in: made again when that gets another meaning.
+"""This module rebuilds expression indexes when a user-defined macro or type that they use is redefined.
 
-DuckDB looks for the entry of a row that goes by what the expression says by then. With another one than the entry was
-made with, a DELETE ended the whole instance, and again whenever the log was read.
-An index of the catalog stores no entries. If it is unique, the rows are checked against the new meaning first.
-Leaves to others: a macro or a type that is gone; its tables take no changes until it is back or the index is dropped.
+DuckDB finds a deleted row's index entry by evaluating the current expression. If that differs from the one that built
+the entry, a DELETE brings down the whole instance, and does so again on every WAL replay. A catalog index stores no
+entries. If it is unique, the rows are first checked against the new definition.
+
+Dropped macros and types are not handled here: their tables reject writes until they are back or the index is dropped.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ _DROPPED = (
 def indexes_renewed(
     gateway: Gateway, connections: SessionConnections, definition: Definition
 ) -> Iterator[None]:
-    """While a definition is made or replaced. Raises errors.Error, also if an index cannot be made again.
+    """Rebuild the affected indexes around a block that creates or replaces `definition`.
 
-    That one is gone then. The caller holds the write lock.
+    An index that cannot be rebuilt is dropped, and errors.Error is raised. The caller holds the write lock.
     """
     tables = tables_naming(gateway, definition)
     bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
@@ -81,7 +82,7 @@ def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition)
     if failure is None:
         yield
         return
-    gateway.views.publish(catalog)  # First, so that no crash leaves a key that the rows violate.
+    gateway.views.publish(catalog)  # Publish first, so that no crash leaves a key that the rows violate.
     try:
         yield
     except Error as refusal:
@@ -110,7 +111,7 @@ def _local_indexes(table: Table) -> list[UniqueKey]:
 
 
 def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
-    """The tables with indexes that name it, or whose generated columns may do so."""
+    """Return the tables whose indexes may use a macro or type, also through generated columns."""
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
         return []
     names = {definition.name.lower()}

@@ -1,6 +1,6 @@
-"""How a cluster replicates a table: its mode, given by CREATE TABLE and changed by ALTER TABLE … SET REPLICATION.
+"""This module sets a table's replication mode, for CREATE TABLE and ALTER TABLE … SET REPLICATION.
 
-Leaves to others: what a mode means for a commit (`replication/acknowledging.py`).
+`replication/acknowledging.py` applies the mode to commits.
 """
 
 from __future__ import annotations
@@ -14,9 +14,10 @@ from ...settings import CLUSTER_SETTINGS
 
 
 def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
-    """A mode of replication as the catalog keeps it; empty for the cluster's.
+    """Validate a replication mode and return its catalog form, which is empty for the cluster's default.
 
-    position: where the statement names it. Raises NotSupportedError without a cluster, ProgrammingError (22023).
+    `position` is its position in the statement. Raises NotSupportedError without a cluster, or ProgrammingError
+    (22023).
     """
     if not mode:
         return ""
@@ -30,6 +31,6 @@ def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
 
 
 def set_mode(gateway: Gateway, table: Table, mode: str, position: int) -> None:
-    """Replicate a table so from the next commit on. The caller holds the write lock. Raises errors.Error."""
+    """Set a table's replication mode for later commits. The caller holds the write lock. Raises errors.Error."""
     changed = replace(table, replication=checked_mode(gateway, mode, position))
     gateway.catalogs.publish(gateway.catalog.with_table(changed))

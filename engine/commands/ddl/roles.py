@@ -1,7 +1,7 @@
-"""CREATE, ALTER and DROP of users and roles, GRANT, REVOKE, and OWNER TO.
+"""This module runs CREATE, ALTER and DROP of users and roles, GRANT, REVOKE, and OWNER TO.
 
-Promises: a statement does all that it says or nothing, and holds for the next statement of every session. Whoever has
-MANAGE USERS gives no right on the system that it does not have, and changes no role that has one more.
+Each statement is atomic, and applies to the next statement of every session. A role with MANAGE USERS can neither grant
+a system privilege that it lacks nor change a role that has one.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from ...types import Parameters
 from .definitions import changing_definitions
 
 _SELF = frozenset({"password"})
-"""What every role may change of itself."""
+"""Every role may change these attributes of itself."""
 _OTHER_KINDS = {
     "FUNCTION": "MACRO",
     "MACRO": "MACRO",
@@ -76,7 +76,8 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     who = None if everything else context.client.current_user
 
     def changed(access: Access) -> Access:
-        control.restricted_role(context.client)  # Whoever it was may be gone since the statement began.
+        # The client's role may have been dropped since the statement began.
+        control.restricted_role(context.client)
         after = _Change(context.gateway.catalog, access, who).after(context, change)
         _check_built_in(access, after)
         if who is not None and (option := after.raised_allowance(access, context.client.identity)):
@@ -87,7 +88,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
             check_exposure(map(_host, addresses), after.has_users, told=False)
         return after
 
-    # Made before the lock is taken: a verifier takes a while, and is to.
+    # Compute the verifier before taking the lock, since that is deliberately slow.
     change = _with_verifier(change)
     if isinstance(change, SetForRole) and change.setting is not None and change.value is not None:
         change = replace(change, value=_checked(context, change.setting, change.value))
@@ -112,8 +113,8 @@ def change_privileges(context: Context, statement: Statement, change: Callable[[
         return after
 
     if not is_alone:
-        checked(control.rules)  # Who may not, does not keep other DDL waiting either.
-    # Alone, it waits for uncommitted DDL, whose ROLLBACK would undo it too.
+        checked(control.rules)  # Check first, so that an unauthorized statement does not block other DDL.
+    # In autocommit mode, wait for uncommitted DDL, whose ROLLBACK would undo this change too.
     with all_committed(context) if is_alone else changing_definitions(context, statement):
         control.change(checked)
 
@@ -135,7 +136,7 @@ def _check_built_in(before: Access, after: Access) -> None:
 
 
 def _host(address: str) -> str:
-    """What stands before the port; of a unix socket its path."""
+    """Return the host of an address, or the path of a Unix socket."""
     return address.removeprefix("unix:") if address.startswith("unix:") else address.rpartition(":")[0]
 
 
@@ -148,7 +149,7 @@ def _with_verifier(statement: AccessStatement) -> AccessStatement:
 
 
 def _checked(context: Context, name: str, value: str) -> str:
-    """The value of a setting as a role keeps it. Raises ProgrammingError."""
+    """Validate a role's setting and return its normalized value. Raises ProgrammingError."""
     if name in SESSION_SETTINGS and not SESSION_SETTINGS[name].is_global:
         return SESSION_SETTINGS[name].checked(value)
     if "." in name:
@@ -184,7 +185,7 @@ _FIRST_USER = (
 
 
 class _Change:
-    """A change of roles. who: the role that makes it; None for one that may do everything."""
+    """This class applies a role statement on behalf of the role `who`, which is None if it is unrestricted."""
 
     def __init__(self, catalog: Catalog, access: Access, who: str | None) -> None:
         self.catalog = catalog
@@ -192,7 +193,7 @@ class _Change:
         self.who = who
 
     def after(self, context: Context, statement: AccessStatement) -> Access:
-        """The roles and grants once the statement was run. Raises ProgrammingError."""
+        """Return the roles and grants that result from a statement. Raises ProgrammingError."""
         match statement:
             case CreateRole():
                 self.access = self.access.with_built_in(statement.in_roles)
@@ -375,7 +376,7 @@ class _Change:
         return changed
 
     def _schema(self, name: str) -> str:
-        """The folded name of one that is there; `public` is `main` unless it is. Raises ProgrammingError."""
+        """Return an existing schema's case-folded name; `public` falls back to `main`. Raises ProgrammingError."""
         if ("SCHEMA", "main", name.lower()) in self.catalog.objects():
             return name.lower()
         if name.lower() not in ("main", "public"):
@@ -410,7 +411,7 @@ class _Change:
             )
 
     def _check_rules(self, role: Role) -> None:
-        """Refuse what would let a role get rights that it does not have, by way of a role that has more."""
+        """Prevent privilege escalation through a role that has more privileges than the current one."""
         if self.who is None or role.name == self.who.lower():
             return
         groups = [self.access.role(name) for name in self.access.memberships(role.name) - {PUBLIC}]

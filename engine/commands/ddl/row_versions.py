@@ -43,12 +43,12 @@ def despite_old_versions(gateway: Gateway, table: Table | None, run: Callable[[]
 
 
 def is_about_rows(error: Error) -> bool:
-    """Whether an error of DDL is of a kind that old row versions cause."""
+    """Return whether a DDL error is of a kind that old row versions cause."""
     return isinstance(error, IntegrityError) or _OUTSTANDING_UPDATES in error.message
 
 
 def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bool:
-    """Whether old row versions of a table can be the cause of an error of DDL on it."""
+    """Return whether old row versions of a table may have caused a DDL error."""
     if not isinstance(error, IntegrityError):
         return is_about_rows(error)
     if table.has_bare_shards and error.sqlstate == "23505":
@@ -58,8 +58,8 @@ def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bo
 
 
 def rewrite(gateway: Gateway, table: Table) -> bool:
-    """Replace each shard of a table that nobody is writing with a copy. Returns False if that is not possible."""
-    with suppress(Error):  # The error of the DDL says more.
+    """Replace each shard of a table, which must have no writers, with a copy. Return False if that is not possible."""
+    with suppress(Error):  # The original DDL error is more useful.
         with gateway.asking() as connection:
             if table.key in linked_tables(connection):
                 return False

@@ -1,6 +1,6 @@
-"""DROP SCHEMA; with CASCADE all that is in it goes in one step of the catalog.
+"""This module runs DROP SCHEMA.
 
-Promises: after a crash the schema is there with all that it had, or is gone with all of it.
+CASCADE drops the contents in the same catalog change, so after a crash the schema is either intact or entirely gone.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, statement: St
 
 
 def _tables_of(gateway: Gateway, schema: str) -> list[Table]:
-    """The tables in the schema, and those elsewhere whose defaults draw from a sequence in it."""
+    """Return the schema's tables, and tables in other schemas whose defaults use one of its sequences."""
     tables = {table.key: table for table in gateway.catalog.listed_tables() if table.schema.lower() == schema}
     for sequence in gateway.catalog.sequences:
         if sequence.schema.lower() == schema:

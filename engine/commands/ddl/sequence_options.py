@@ -1,10 +1,10 @@
-"""ALTER SEQUENCE with options, which DuckDB does not have: the sequence is made anew, and goes on where it was.
+"""This module implements the ALTER SEQUENCE options that DuckDB lacks, by recreating the sequence at its position.
 
     ALTER SEQUENCE s RESTART [WITH n] | START [WITH] n | INCREMENT [BY] n | [NO] MINVALUE [n] | [NO] MAXVALUE [n]
         | [NO] CYCLE | CACHE n | AS type
 
-Promises: the options are PostgreSQL's, with its meanings; a statement that raises leaves the sequence as it was.
-Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`).
+The options have PostgreSQL's semantics, and a failed statement leaves the sequence unchanged.
+`gateway/sequence_blocks.py` tracks a sequence's position.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _LARGEST = (1 << 63) - 1
 
 @dataclass(frozen=True, slots=True)
 class _Shape:
-    """What a sequence is like. last: the value that was drawn last; None if none was. first: the next one then."""
+    """This is a sequence's options and position. `last` is the last value drawn; if it is None, `first` is the next."""
 
     start: int
     minimum: int
@@ -39,7 +39,7 @@ class _Shape:
 
     @property
     def options(self) -> str:
-        """What stands behind the name in a CREATE SEQUENCE."""
+        """Return the options in the syntax of CREATE SEQUENCE."""
         return (
             f"INCREMENT BY {self.step} MINVALUE {self.minimum} MAXVALUE {self.maximum} START WITH {self.start}"
             f" {'CYCLE' if self.cycles else 'NO CYCLE'}"
@@ -49,10 +49,7 @@ class _Shape:
 def change_options(
     gateway: Gateway, connections: SessionConnections, sequence: Sequence, options: Iterable[Option]
 ) -> None:
-    """Give a sequence the options that come next in a statement. The caller holds the write lock.
-
-    Raises errors.Error.
-    """
+    """Apply ALTER SEQUENCE options to a sequence. The caller holds the write lock. Raises errors.Error."""
     before = _shape_of(gateway, sequence)
     after = _changed(before, options)
     name = f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
@@ -90,7 +87,7 @@ def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
 
 
 def _changed(shape: _Shape, options: Iterable[Option]) -> _Shape:
-    """The shape with the options that come next."""
+    """Return `shape` with `options` applied."""
     restart: int | None = None
     restarts = False
     for option, number in options:  # CACHE and AS have no effect.

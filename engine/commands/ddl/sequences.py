@@ -1,8 +1,7 @@
-"""CREATE, DROP and ALTER SEQUENCE: sequences are DuckDB's own at the gateway, and lines of the catalog.
+"""This module runs CREATE, DROP and ALTER SEQUENCE. Each is a DuckDB sequence at the gateway plus a catalog entry.
 
-Promises: a sequence from which a table draws, or that a table owns, is not dropped before it.
-Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`), defaults that draw from one
-(`executor/dml/insert.py`).
+A sequence cannot be dropped before a table that uses or owns it. `gateway/sequence_blocks.py` tracks its position, and
+`executor/dml/insert.py` evaluates the defaults that use it.
 """
 
 from __future__ import annotations
@@ -48,8 +47,10 @@ def create_sequence(gateway: Gateway, connections: SessionConnections, statement
 
 
 def drop_sequence(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
-    """Run a DROP SEQUENCE; with CASCADE the tables that draw from it go too, as in DuckDB. The caller holds the write
-    lock. Raises errors.Error."""
+    """Run DROP SEQUENCE. CASCADE also drops the tables that use it, as in DuckDB.
+
+    The caller holds the write lock. Raises errors.Error.
+    """
     sql = statement.text
     name = statement.name
     sequence = (
@@ -78,7 +79,7 @@ def alter_sequence(gateway: Gateway, connections: SessionConnections, statement:
         None if gateway.is_elsewhere(name) else gateway.catalog.sequence(*gateway.schema_and_name(name))
     )
     if not parsed.options and (sequence is None or parsed.owner is None):
-        duck.execute(connections.gateway, statement.text)  # Which says what is wrong.
+        duck.execute(connections.gateway, statement.text)  # DuckDB reports any error.
     elif sequence is None:
         if not parsed.if_exists:
             raise ProgrammingError(
@@ -96,7 +97,7 @@ def alter_sequence(gateway: Gateway, connections: SessionConnections, statement:
 
 
 def _owner(gateway: Gateway, name: tuple[str, ...]) -> _Key:
-    """The table that a name means; PostgreSQL names the column, too. Raises ProgrammingError."""
+    """Resolve OWNED BY to a table. As in PostgreSQL, the name may include a column. Raises ProgrammingError."""
     for meant in filter(None, (name, name[:-1])):
         if (table := gateway.find_listed(meant)) is not None:
             return table.key
@@ -104,7 +105,7 @@ def _owner(gateway: Gateway, name: tuple[str, ...]) -> _Key:
 
 
 def with_owner_renamed(catalog: Catalog, table: Table, renamed: Table) -> Catalog:
-    """The catalog in which the sequences of a table belong to it under its new name."""
+    """Return the catalog with a table's sequences owned by the table under its new name."""
     for sequence in catalog.sequences:
         if sequence.owner == table.key:
             catalog = catalog.with_sequence(replace(sequence, owner=renamed.key))
@@ -112,7 +113,7 @@ def with_owner_renamed(catalog: Catalog, table: Table, renamed: Table) -> Catalo
 
 
 def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] | None = None) -> list[Table]:
-    """The tables that have a default from the sequence, or own it. Searching local ones needs the write lock."""
+    """Return the tables that own a sequence or use it in a default. Searching local ones needs the write lock."""
     return [
         table
         for table in (gateway.catalog.listed_tables() if among is None else among)
@@ -121,7 +122,7 @@ def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] |
 
 
 def drawn_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
-    """The sequences from which defaults of these tables draw."""
+    """Return the sequences that the defaults of these tables use."""
     keys = {key for table in tables for key in _drawn_by_defaults(gateway, table)}
     return [sequence for sequence in gateway.catalog.sequences if sequence.key in keys]
 

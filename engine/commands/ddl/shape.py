@@ -1,4 +1,4 @@
-"""What a CREATE TABLE makes: its columns and keys as DuckDB finds them, and the strategy that its clauses mean."""
+"""This module derives a new table's columns, keys and sharding strategy from its CREATE TABLE."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _SCRATCH = "__duckraft_scratch"
 
 
 def shape_of(connections: SessionConnections, create: CreateTable, parameters: Parameters) -> Shape:
-    """The columns and keys of the new table, found by letting DuckDB make it, empty, where nobody sees it.
+    """Return a new table's columns and keys, by creating it as an empty temporary table.
 
     Raises ProgrammingError or NotSupportedError.
     """
@@ -91,14 +91,14 @@ def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, i
 
 
 def column_list(columns: Sequence[Column], collations: Sequence[tuple[str, str]]) -> str:
-    """The parenthesis of a CREATE TABLE that makes these columns of a query."""
+    """Return the parenthesized CREATE TABLE column list for these columns."""
     collated = {name: f" COLLATE {collation}" for name, collation in collations}
     listed = (f"{quote_identifier(one.name)} {one.type}{collated.get(one.name, '')}" for one in columns)
     return f"({', '.join(listed)})"
 
 
 def _collations(connection: duck.Connection) -> tuple[tuple[str, str], ...]:
-    """(column, collation) of the scratch table; only the text that DuckDB would make it with tells."""
+    """Return the scratch table's (column, collation) pairs, which DuckDB shows only in its DDL text."""
     ((text,),) = duck.rows(
         connection,
         "SELECT sql FROM system.main.duckdb_tables() WHERE database_name = 'temp' AND table_name = ?",
@@ -108,7 +108,7 @@ def _collations(connection: duck.Connection) -> tuple[tuple[str, str], ...]:
 
 
 def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTable, shape: Shape) -> Strategy:
-    """The strategy that the clauses of a CREATE TABLE mean. Raises ProgrammingError or NotSupportedError."""
+    """Return the sharding strategy that a CREATE TABLE specifies. Raises ProgrammingError or NotSupportedError."""
     clause = create.clause
     other = None
     if clause.colocate_with is not None:
@@ -132,7 +132,7 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
 
 
 def can_place_rows(create: CreateTable, shape: Shape) -> bool:
-    """Whether the primary key can be the shard key. A table that asks for none is a reference table otherwise."""
+    """Return whether the primary key can be the shard key. If not, the default is a reference table."""
     key = {name.lower() for name in shape.primary_key}
     items = (
         item
@@ -144,7 +144,7 @@ def can_place_rows(create: CreateTable, shape: Shape) -> bool:
 
 
 def _check_draws(create: CreateTable) -> None:
-    """Refuse a generated column or a CHECK that draws from a sequence: only a default is worked out at the gateway."""
+    """Refuse a sequence in a generated column or a CHECK, since only defaults are evaluated at the gateway."""
     within = ""
     lexemes = significant(create.columns_sql)
     for lexeme, behind in pairwise(lexemes):
@@ -159,7 +159,7 @@ def _check_draws(create: CreateTable) -> None:
 
 
 def _check_steady(create: CreateTable) -> None:
-    """Refuse a CHECK of the clock or of chance: rows that have passed it might not pass when a log is read."""
+    """Refuse a non-deterministic CHECK, since rows that have passed it might fail it during WAL replay."""
     lexemes = significant(create.columns_sql)
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper != "CHECK":
@@ -175,7 +175,7 @@ def _check_steady(create: CreateTable) -> None:
 
 
 def _check_stored(shape: Shape, strategy: Strategy, position: int) -> None:
-    """Refuse a shard key that is worked out at each reading."""
+    """Refuse a generated column as a shard key."""
     generated = {name.lower() for name in shape.generated}
     for column in strategy.key:
         if column.name.lower() in generated:

@@ -1,10 +1,11 @@
-"""Changes of definitions on several shards that a crash cannot leave half done.
+"""This module applies DDL to several shards atomically, even across a crash.
 
-The statements run in a transaction on each shard. Before the first of these commits, the catalog file gets what the
-catalog is to be, with the statements as its `pending` change. Each shard notes the change's number in the transaction
-that makes it, so that after a crash `redo` knows which shards still lack it.
-Promises: a change that raises leaves every shard and the catalog as they were; one that was decided reaches them all.
-Leaves to others: what to change (`alter.py`, `indexes.py`), the views of the gateway.
+The statements run in a transaction on each shard. Before the first of these commits, the new catalog is written to the
+catalog file, with the statements as its `pending` change. Each shard records the change's number in its transaction, so
+that after a crash `redo` knows which shards still lack it. A change that fails before it is decided leaves the shards
+and the catalog unchanged, and a decided one reaches them all.
+
+The callers (`alter.py`, `indexes.py`) supply the statements and update the gateway's views.
 """
 
 from __future__ import annotations
@@ -37,11 +38,10 @@ def change_shards(
     catalog_after: Callable[[Writers], Catalog],
     filled: FilledColumn | None = None,
 ) -> None:
-    """Run statements on shards of the database, and put in force the catalog that follows from them.
+    """Run DDL on shards, and publish the resulting catalog. The caller holds the write lock. Raises errors.Error.
 
-    statements: by number of the shard. catalog_after: gets the connections, on which the statements have run and have
-    not been committed; it may raise. filled: a column whose values the statements do not tell. The caller holds the
-    write lock. Raises errors.Error.
+    `statements` is keyed by shard number. `catalog_after` gets the writers before they commit, and may raise. `filled`
+    is a column with non-deterministic values, which must be logged.
     """
     redo(gateway)
     before = gateway.catalog
@@ -70,7 +70,7 @@ def change_shards(
             with suppress(Error):
                 gateway.catalogs.publish(gateway.sequences.with_reserved(before))
         elif noted is not None:
-            # Some shards may have it: the next opening of the database brings it to the others.
+            # Some shards may have the change. The next startup applies it to the others.
             with suppress(Error):
                 gateway.catalogs.publish(gateway.sequences.with_reserved(noted))
         raise
@@ -81,9 +81,9 @@ def change_shards(
 def _make(
     writer: ShardWriter, texts: Iterable[Composed], settings: Settings, filled: FilledColumn | None
 ) -> None:
-    """Run statements on a shard, and record them with the values that they do not tell."""
+    """Run statements on a shard, and log them together with any non-deterministic values."""
     for text in texts:
-        # DuckDB evaluates an index for all sessions, and binds it anew when the file is opened again.
+        # An index is shared by all sessions, and DuckDB rebinds it when the file is reopened.
         own = () if makes_index(text.sql) else settings
         if text.sql.startswith("CREATE TABLE"):
             own = for_tables(own)
@@ -98,7 +98,7 @@ def _make(
 
 
 def redo(gateway: Gateway) -> None:
-    """Make the pending change on the shards that lack it. Raises errors.Error."""
+    """Apply the pending change to the shards that lack it. Raises errors.Error."""
     pending = gateway.catalog.pending
     if pending is None:
         return
@@ -121,9 +121,9 @@ def redo(gateway: Gateway) -> None:
 
 
 def settled_in_standby(gateway: Gateway, noted: Catalog) -> Catalog:
-    """A standby's catalog with its pending change concluded if the shards have it, or else taken back.
+    """Return a standby's catalog with its pending change concluded if the shards have it, or else reverted.
 
-    Made anew, the change could fill a column with other values than the source has. Raises errors.Error.
+    Rerunning the change could fill a column with values that differ from the source's. Raises errors.Error.
     """
     source, pending = noted.standby, noted.pending
     if source is None or pending is None:

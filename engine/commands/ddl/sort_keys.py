@@ -61,7 +61,7 @@ def _check_columns(available: Sequence[Column], key: SortKey) -> None:
 
 
 def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str, str] | None) -> SortKey:
-    """Return what remains of a key when its table has got these columns. renamed: the old and new name of one."""
+    """Return the part of a sort key that remains valid for `columns`. `renamed` is a column's (old, new) name."""
     if any(column.name.lower() == "rowid" for column in columns):
         return ()
     old, new = renamed or ("", "")

@@ -1,7 +1,7 @@
-"""`ALTER TABLE … SET (name = value, …)` and `RESET (name, …)`. They change only the catalog.
+"""This module runs `ALTER TABLE … SET (name = value, …)` and `RESET (name, …)`, which change only the catalog.
 
-The caller holds the write lock. All functions raise errors.Error.
-Leaves to others: acting on the options (`materialized_views.py`, `jobs.py`).
+The caller holds the write lock. All functions raise errors.Error. `materialized_views.py` and `jobs.py` act on the
+options.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _NAMES = (*TEXT_OPTIONS, "populated")
 
 
 def set_options(context: Context, table: Table, alteration: Alteration) -> None:
-    """Run such a statement."""
+    """Validate and store the options that an ALTER TABLE sets or resets."""
     gateway = context.gateway
     before = gateway.catalog.options.get(table.key, TableOptions())
     changes = _parse(alteration, _NAMES)
@@ -97,7 +97,7 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
         from ...executor.incremental_views.analysis import (
             analyze,
             query_of,
-        )  # Late: few databases have such views.
+        )  # Imported lazily: few databases have such views.
 
         permission.check(context, Statement(query_of(view)))
         with at_position(None):
@@ -140,7 +140,7 @@ def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> N
 
 
 def check_is_query(sql: str) -> None:
-    """Refuse what cannot define a materialized view."""
+    """Refuse SQL that cannot define a materialized view."""
     if Statement(sql).kind is not StatementKind.QUERY:
         raise ProgrammingError(
             "a materialized view must be defined by a query that only reads", sqlstate="42P17"
@@ -148,7 +148,7 @@ def check_is_query(sql: str) -> None:
 
 
 def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
-    """The length of a positive interval, with months of 30 days. name: of its option."""
+    """Return the seconds in the positive interval given for the option `name`, counting a month as 30 days."""
     with gateway.asking(about_rows=False) as connection:
         ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])
     if seconds is None or seconds <= 0:
@@ -175,7 +175,7 @@ def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) 
 
 
 def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
-    """The new values by name; empty for those that are reset."""
+    """Return the new option values by name, with "" for those that are reset."""
     usage = f"ALTER … {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(names)}"
     words = Words(alteration.text, usage)
     words.index = alteration.arguments_at

@@ -1,13 +1,12 @@
-"""Alterations that DuckDB refuses: the table is made anew on each shard as it is to be, and filled with its rows.
+"""This module implements ALTERs that DuckDB refuses, by recreating the table on each shard and copying its rows.
 
-    DROP [COLUMN] name             also of one that has an index or a constraint, or stands before one that has
-    ALTER [COLUMN] name TYPE …     the same
+    DROP [COLUMN] name             if it, or a later column, has an index or a constraint
+    ALTER [COLUMN] name TYPE …     likewise
     ADD …                          with a CHECK
     DROP CONSTRAINT name
 
-Promises: all of it is one change of the shards: the table is as before, or as the statement says. What goes with a
-column are the constraints and indexes that name it, as in PostgreSQL.
-Leaves to others: alterations that DuckDB makes itself, which cost no copy (`index_detachment.py` tries them first).
+The rebuild is one atomic change of the shards. As in PostgreSQL, dropping a column drops the constraints and indexes
+that use it. `index_detachment.py` first tries DuckDB's own ALTER, which needs no copy.
 """
 
 from __future__ import annotations
@@ -35,15 +34,17 @@ _REFUSED = re.compile(
     re.IGNORECASE,
 )
 _BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
-"""What ends a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
+"""These keywords end a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
 _ASIDE = "__duckraft_altered"
 
 
 @dataclass(frozen=True, slots=True)
 class Rebuilt:
-    """A table as it is to be. items: its columns and constraints, as SQL. values: by name of each column that is filled
-    with the rows there are, what it gets. comments: on the table, under an empty name, and on columns. gone: the folded
-    name of a column that goes.
+    """This is the target definition of a table that is rebuilt.
+
+    `items` holds the SQL of its columns and constraints, and `values` the expression that fills each column from the
+    existing rows. `comments` holds the column comments, and the table's own under the empty name. `gone` is the
+    case-folded name of a dropped column.
     """
 
     items: tuple[str, ...]
@@ -52,10 +53,10 @@ class Rebuilt:
     gone: str | None = None
 
     def statements(self, schema: str, name: str) -> list[str]:
-        """What makes it of the table that is there. schema: with its database, quoted.
+        """Return the statements that rebuild the existing table. `schema` is quoted and includes its database.
 
-        The rows wait aside, not the new table: if that were renamed, tables to which DuckDB's own foreign keys refer
-        would go on looking for its first name.
+        The rows are staged, not the new table: after a rename, tables referenced by DuckDB's own foreign keys would
+        keep looking for its original name.
         """
         table, aside = f"{schema}.{quote_identifier(name)}", f"{schema}.{_ASIDE}"
         names = ", ".join(map(quote_identifier, self.values))
@@ -75,17 +76,17 @@ class Rebuilt:
         ]
 
     def keeps(self, index: str) -> bool:
-        """Whether an index, as DuckDB writes it, names no column that goes."""
+        """Return whether an index, given as DuckDB's SQL, does not use the dropped column."""
         return self.gone is None or all(folded(one.identifier) != self.gone for one in significant(index))
 
 
 def is_refused(error: Error) -> bool:
-    """Whether DuckDB says that it cannot do what a statement asks for, not that the statement is wrong."""
+    """Return whether an error means that DuckDB does not support a statement, rather than that it is wrong."""
     return _REFUSED.search(error.message) is not None
 
 
 def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt | None:
-    """What an ALTER TABLE makes of a table; None if it is none of the forms above."""
+    """Return the table that an ALTER TABLE produces, or None if a rebuild cannot implement the statement."""
     if alteration.is_field or unsteady_call(alteration.item or alteration.expression) is not None:
         return None
     with gateway.asking() as connection:
@@ -147,7 +148,7 @@ def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuil
 
 
 def _without_constraint(now: Rebuilt, constraint: Constraint) -> Rebuilt | None:
-    """DuckDB writes a key of one column with that, and all other constraints behind the columns."""
+    """Remove a constraint. DuckDB prints a single-column key inline, and other constraints after the columns."""
     text = _bare(constraint.text)
     items = tuple(item for item in now.items if _bare(item) != text)
     if len(items) == len(now.items) and len(constraint.columns) == 1:

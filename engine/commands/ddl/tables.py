@@ -1,11 +1,12 @@
-"""CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE.
+"""This module runs CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE.
 
-A table is made in steps that a crash may interrupt anywhere: it enters the catalog as CREATING, its shards are made and
-filled, it becomes READY; dropping goes the other way. A replacement is made beside the old table under a name of its
-own (`replacement`); once the catalog calls it READY and the old one DROPPING, the change is decided, and what is left
-is finished by `finish_replacement`, after a crash as well.
-Promises: a statement that raises leaves the catalog, the shards and the gateway's views as they were.
-Leaves to others: columns, keys and the strategy (`shape.py`), calling the rest after a crash (`recovery.py`).
+A table is created in steps that a crash may interrupt anywhere: it enters the catalog as CREATING, its shards are
+created and filled, and it becomes READY. Dropping goes the other way. A replacement is built under a temporary name
+(`replacement`). The swap is decided once the catalog marks it READY and the old table DROPPING, and
+`finish_replacement` completes it, also after a crash (`recovery.py`).
+
+A failed statement leaves the catalog, the shards and the gateway's views unchanged. `shape.py` determines the columns,
+keys and strategy.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ from .sort_keys import check_sort_key
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """A CREATE TABLE on its way: what was asked for, and by whom. pattern: as in `Shape`."""
+    """A `Creation` holds the statement and the session of a CREATE TABLE in progress. See `Shape` for `pattern`."""
 
     gateway: Gateway
     connections: SessionConnections
@@ -78,7 +79,7 @@ def create_table(
         if create.temporary or gateway.is_elsewhere(create.name):
             return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
         if create.clause.groups or create.clause.nodes:
-            cluster_of(gateway)  # Without one there are none.
+            cluster_of(gateway)  # This raises outside a cluster, where there are no groups or nodes.
         if not is_wanted(gateway, create):
             return created(None)
         creation, table = planned(Creation(gateway, connections, create, parameters), declared)
@@ -103,7 +104,7 @@ def check_create(gateway: Gateway, connections: SessionConnections, sql: str, pa
 
 
 def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
-    """False if IF NOT EXISTS finds the table. Raises errors.Error for a name that it cannot have."""
+    """Return False if IF NOT EXISTS finds the table. Raises errors.Error if the name is not available."""
     schema, name = gateway.schema_and_name(create.name)
     if create.if_not_exists and gateway.catalog.listed_table(schema, name) is not None:
         return False
@@ -116,9 +117,9 @@ def planned(
     declared: Mapping[str, str],
     placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
 ) -> tuple[Creation, Table]:
-    """Validate a CREATE TABLE. Returns it without its global and foreign keys, and the table for the catalog.
+    """Validate a CREATE TABLE, and return it without its global and foreign keys, and the table for the catalog.
 
-    declared: as `with_declared` takes it. placed: adapts the sharding clause to replication groups.
+    `declared` is passed to `with_declared`. `placed` adapts the sharding clause to replication groups.
     """
     gateway, connections = creation.gateway, creation.connections
     if (replaced := gateway.find_listed(creation.create.name)) is not None:
@@ -148,9 +149,9 @@ def planned(
 def rebuild_table(
     gateway: Gateway, connections: SessionConnections, existing: Table, columns_sql: str, clause: str
 ) -> None:
-    """Make a table anew with other columns or another strategy, filled with the rows that it has.
+    """Recreate a table with other columns or another strategy, and copy its rows. Raises errors.Error.
 
-    columns_sql: the parenthesis with the columns. clause: as behind it in CREATE TABLE. Raises errors.Error.
+    `columns_sql` is the parenthesized column list, and `clause` the text that follows it in CREATE TABLE.
     """
     name = ".".join(map(quote_identifier, (HOME, existing.schema, existing.name)))
     create = parse_create_table(f"CREATE OR REPLACE TABLE {name} {columns_sql} {clause}")
@@ -181,7 +182,7 @@ def _new_table(
     replication: str,
     parents: Sequence[tuple[str, ...]] = (),
 ) -> Table:
-    """A table as it enters the catalog, placed beside the one that it is to be co-located with, or its parents."""
+    """Return a new table's catalog entry, placed with its COLOCATE WITH table or its foreign key parents."""
     schema, name = gateway.schema_and_name(create.name)
     check_may_create_in(schema)
     partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
@@ -212,10 +213,10 @@ def _new_table(
 def drop_tables(
     gateway: Gateway, tables: Sequence[Table], catalog: Catalog | None = None, *, cascade: bool = False
 ) -> None:
-    """Drop tables of the catalog, and the sequences that they own. The caller holds the write lock.
+    """Drop catalog tables and the sequences that they own. The caller holds the write lock.
 
-    catalog: one from which more is gone, for what goes with them. cascade: foreign keys of other tables that refer to
-    them go, too; without it they are a ProgrammingError.
+    `catalog`, if given, already lacks other objects that are dropped in the same step. With `cascade`, other tables'
+    foreign keys to them are dropped too; without it, these raise ProgrammingError.
     """
     check_is_not_parent(gateway, tables, cascade=cascade)
     before = gateway.catalog
@@ -241,7 +242,7 @@ def finish_drop(
 
 
 def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, list[SequenceOfCatalog]]:
-    """The catalog with these tables DROPPING or stray, and without the sequences that they own; these sequences."""
+    """Return the catalog with `tables` marked DROPPING or stray, and the owned sequences removed from it."""
     keys = {table.key for table in tables}
     owned = [sequence for sequence in catalog.sequences if sequence.owner in keys]
     for sequence in owned:
@@ -256,9 +257,9 @@ def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, 
 
 
 def sweep(gateway: Gateway, tables: Sequence[Table]) -> None:
-    """Take from the shards and the catalog what was being made or dropped. Raises errors.Error.
+    """Remove half-created and dropped tables from the shards and the catalog. Raises errors.Error.
 
-    A table to which another refers by a foreign key goes after that one.
+    A table is removed after the tables whose foreign keys reference it.
     """
     while tables:
         referred_to: list[Table] = []
@@ -275,21 +276,21 @@ def sweep(gateway: Gateway, tables: Sequence[Table]) -> None:
 
 
 def _drop_from_shards(gateway: Gateway, table: Table) -> None:
-    """Drop what the shards have of a table, as far as it is there."""
+    """Drop a table on all shards that have it."""
     with gateway.writing() as transactions, transactions.atomic(table.homes) as writers:
         for number, writer in writers.items():
             writer.execute(f"DROP TABLE IF EXISTS {table_on(number, table.schema, table.name)}")
 
 
 def replacement(gateway: Gateway, existing: Table) -> Table | None:
-    """The READY table that is to take the place of a DROPPING one, if there is one."""
+    """Return the READY table that is about to replace a DROPPING one, or None."""
     return gateway.catalog.table(existing.schema, existing.name + REPLACEMENT)
 
 
 def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table:
-    """Give the replacement the name of the old table, shard by shard; returns it under that name.
+    """Rename a replacement to the old table's name on each shard, and return it under that name.
 
-    It may have been begun before: on a shard where nothing is called by the replacement's name it is done.
+    This can resume after a crash: a shard that no longer has the temporary name is already done.
     """
     table = replace(aside, name=existing.name)
     with gateway.writing() as transactions:
@@ -310,7 +311,7 @@ def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table
 
 
 def _build(creation: Creation, table: Table) -> Result:
-    """Make a new table on its shards, fill it if there is a query, show it."""
+    """Create a table on its shards, fill it if there is a query, and make it visible."""
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:
@@ -325,7 +326,7 @@ def _build(creation: Creation, table: Table) -> Result:
 
 
 def _replace(creation: Creation, existing: Table, table: Table) -> Result:
-    """CREATE OR REPLACE: the new table is made and filled beside the old one, and takes its name at the end."""
+    """Run CREATE OR REPLACE by building the new table under a temporary name, and then swapping it in."""
     gateway = creation.gateway
     aside = replace(table, name=table.name + REPLACEMENT)
     gateway.catalogs.publish(gateway.catalog.with_table(aside))
@@ -343,7 +344,7 @@ def _replace(creation: Creation, existing: Table, table: Table) -> Result:
 
 
 def _replace_over_groups(creation: Creation, existing: GroupedTable, table: Table) -> Result:
-    """The same for an old table over groups: no shard has its name, so one change of the catalog does it."""
+    """Replace a distributed table with a local one. No shard has its name, so one catalog change swaps them."""
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:
@@ -359,15 +360,15 @@ def _replace_over_groups(creation: Creation, existing: GroupedTable, table: Tabl
 
 
 def _take_back(gateway: Gateway, table: Table, failure: BaseException) -> None:
-    """Take back a table that could not be finished. What the disk refuses now is swept when the database opens."""
+    """Remove a table whose creation failed. If the disk refuses now, it is swept at the next startup."""
     if isinstance(failure, Error) and not failure.outcome_known:
-        return  # The disk may have it finished; opening the database again finds out.
+        return  # The table may be complete on disk. The next startup finds out.
     with suppress(Error):
         sweep(gateway, [table])
 
 
 def _make(creation: Creation, table: Table) -> int | None:
-    """Make the table on its shards, and fill it if there is a query: the number of rows then."""
+    """Create and fill a table on its shards. Return the number of rows, or None if there is no query."""
     gateway, connections, create = creation.gateway, creation.connections, creation.create
     columns = full_type_names(gateway, on_shards(create.columns_sql))
     if creation.pattern is not None:
@@ -393,7 +394,7 @@ def _make(creation: Creation, table: Table) -> int | None:
 
 
 def created(count: int | None) -> Result:
-    """The result of a CREATE TABLE. count: of the rows that its query gave; None if it has none."""
+    """Return the result of CREATE TABLE. `count` is its query's row count, or None if it has no query."""
     if count is None:
         return Result((), "CREATE TABLE")
     return Result((), f"SELECT {count}", rowcount=count)
@@ -406,7 +407,7 @@ def _create_elsewhere(
     create: CreateTable,
     parameters: Parameters,
 ) -> Result:
-    """A temporary table, or one in a database that the user attached: DuckDB's own business, unsharded."""
+    """Let DuckDB create an unsharded table, which is temporary or in an attached database."""
     if create.clause != ShardClause(position=create.clause.position):
         raise ProgrammingError(
             f"cannot {'sort' if create.clause.sort_key else 'shard'} temporary tables or tables in attached databases",

@@ -1,9 +1,10 @@
-"""CREATE TRIGGER, DROP TRIGGER, and what other definitions do to triggers.
+"""This module runs CREATE TRIGGER and DROP TRIGGER, and applies the effects of other DDL on triggers.
 
-DuckDB judges a new trigger, on the outline of the database with the triggers that are there, and tells what its body
-needs. No shard has it, so nothing that runs a log again can fire it.
-Promises: what a body needs is not dropped, replaced or renamed, but by CASCADE, which takes the trigger along.
-Leaves to others: firing them (`executor/dml/triggers.py`). Those of temporary and attached tables are DuckDB's own.
+DuckDB validates a new trigger on a schema-only copy of the database with the existing triggers, and reports its
+dependencies. No shard has the trigger, so WAL replay cannot fire it. A dependency cannot be dropped, replaced or
+renamed, except by CASCADE, which drops the trigger too.
+
+`executor/dml/triggers.py` fires triggers. DuckDB itself handles those of temporary and attached tables.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ _MADE = f"""
     FROM made
 """
 _KINDS = {"TABLE": RELATION, "VIEW": RELATION, "SEQUENCE": RELATION, "FUNCTION": "MACRO"}
-"""Under which the catalog has what statements call otherwise."""
+"""This maps the object kinds in statements to those in the catalog, where they differ."""
 _BEFORE_TABLES = frozenset({"ON", "INTO", "UPDATE", "FROM", "JOIN", "USING"})
 
 
@@ -89,7 +90,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
 
 
 def _judged(gateway: Gateway, definition: Definition) -> Definition:
-    """The definition of a trigger that DuckDB takes, with what it tells of it. Raises errors.Error."""
+    """Validate a trigger in DuckDB, and return it with its dependencies and normalized SQL. Raises errors.Error."""
     parts = parse_trigger(definition.sql)
     with outline(gateway) as made, shown_as(NAME, HOME):
         connection = made.connection
@@ -112,7 +113,8 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
 
 
 def _bare(gateway: Gateway, sql: str) -> str:
-    """A text with blanks where the name of this database qualifies another: its outline has another one."""
+    """Blank out this database's name where it qualifies another name, since the schema-only copy is named differently.
+    """
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes[1:], 1):
         is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."
@@ -126,15 +128,16 @@ def _bare(gateway: Gateway, sql: str) -> str:
 
 @contextmanager
 def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]:
-    """Around a statement that defines something else than a trigger, and nothing temporary.
+    """Keep triggers consistent around DDL on a permanent object other than a trigger.
 
-    Raises ProgrammingError (2BP01) where a trigger is in its way. Afterwards those are gone that it has taken along.
+    Raises ProgrammingError (2BP01) if a trigger prevents the DDL. Afterwards, the triggers of dropped objects are
+    removed.
     """
     if not any(one.kind == TRIGGER for one in gateway.catalog.definitions):
         yield
         return
     triggers = triggers_of(gateway.catalog)
-    _keep(gateway, triggers)  # What a crash has left must not come to life with a new table.
+    _keep(gateway, triggers)  # A trigger orphaned by a crash must not attach to a new table.
     targets = _targets(gateway, statement)
     if statement.kind is StatementKind.ALTER:
         left = [_altered(one, statement.alteration, targets) for one in triggers]
@@ -158,7 +161,7 @@ def _keep(gateway: Gateway, triggers: list[Trigger]) -> None:
 
 
 def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
-    """What a statement alters, drops or replaces."""
+    """Return the objects that a statement alters, drops or replaces."""
     kind = statement.target_kind
     if statement.kind not in (StatementKind.ALTER, StatementKind.DROP):
         if statement.kind not in CREATE_OBJECT or not statement.or_replace:
@@ -178,7 +181,7 @@ def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
 
 
 def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> Trigger:
-    """A trigger as it is after an ALTER. Raises ProgrammingError where its body could not follow."""
+    """Return a trigger updated for an ALTER. Raises ProgrammingError if the ALTER would break it."""
     breaks_body = alteration.action in (
         Action.RENAME,
         Action.RENAME_COLUMN,

@@ -1,8 +1,8 @@
-"""Validates new unique keys and adds them to a table of the catalog.
+"""This module validates new unique keys and adds them to a table in the catalog.
 
-In a legacy table these are only the global keys, and a global unique index is an ordinary one on the shards.
-Promises: a key is taken only if DuckDB would take it for a table in one file, and if it means the same to all sessions.
-Leaves to others: checking rows (`gateway/constraints/`).
+In a legacy table these are only the global keys, and a global unique index is an ordinary one on the shards. A key is
+accepted only if DuckDB would accept it for an unsharded table, and if it means the same in all sessions.
+`gateway/constraints/` checks the rows.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def is_global_index(table: Table, clause: IndexClause) -> bool:
 def with_constraints(
     gateway: Gateway, table: Table, clauses: Iterable[UniqueClause], taken: Collection[str] = ()
 ) -> Table:
-    """A table with more unique keys. taken: the names of the constraints that DuckDB keeps. Raises errors.Error."""
+    """Return a table with unique keys added. `taken` holds the names of DuckDB's constraints. Raises errors.Error."""
     for clause in clauses:
         kind = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE
         with at_position(clause.start + 1):
@@ -72,7 +72,7 @@ def check_constraint(gateway: Gateway, table: Table, kind: KeyKind, columns: Seq
 
 
 def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause) -> UniqueKey:
-    """The key that a unique index means. Raises errors.Error."""
+    """Validate a unique index and return its key. Raises errors.Error."""
     for text in (*clause.parts, clause.condition):
         _check_steady(gateway, table, text)
     check_index(gateway, table, clause)
@@ -81,7 +81,7 @@ def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause)
 
 
 def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
-    """Raise what DuckDB says to an index of these parts, and of the condition as one more."""
+    """Raise DuckDB's error if it would refuse an index on these expressions plus the partial index's condition."""
     parts = ", ".join([*clause.parts, f"({clause.condition} AND true)"] if clause.condition else clause.parts)
     # The catalog keeps these texts as they are, so they must not depend on the table's name.
     with (
@@ -93,9 +93,9 @@ def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
 
 
 def free_name(table: Table, given: str | None, usual: str, taken: Collection[str] = ()) -> str:
-    """The name of a new constraint: that given or, as in PostgreSQL, the usual one with a number if need be.
+    """Return a new constraint's name: `given` or, as in PostgreSQL, `usual` with a number if necessary.
 
-    taken: the names of those that DuckDB keeps. Raises ProgrammingError.
+    `taken` holds the names of DuckDB's constraints. Raises ProgrammingError.
     """
     known = {name.lower() for name in (*taken, *(key.name for key in table.kept_keys))}
     if given is None:
@@ -108,7 +108,7 @@ def free_name(table: Table, given: str | None, usual: str, taken: Collection[str
 
 
 def without_key(table: Table, key: UniqueKey) -> Table:
-    """A table without one of its unique keys."""
+    """Return a table without one of its unique keys."""
     left = tuple(other for other in table.unique_keys if other != key)
     return replace(
         table, unique_keys=left, primary_key=() if key.kind is KeyKind.PRIMARY else table.primary_key
@@ -116,7 +116,7 @@ def without_key(table: Table, key: UniqueKey) -> Table:
 
 
 def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
-    """A key that knows a column by its new name."""
+    """Return a key updated for a renamed column."""
     written = {before.lower(): quote_identifier(after)}
     return replace(
         key,

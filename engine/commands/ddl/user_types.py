@@ -1,9 +1,9 @@
-"""Types that users have defined, in statements about distributed tables: each is written out in the place of its name.
+"""This module inlines user-defined types in statements on distributed tables.
 
     CAST(m AS mood)    becomes    CAST(m AS ENUM('sad', 'ok'))
 
-DuckDB does the same when it makes a column. So groups keep no types, and have none that could be out of date.
-Promises: only what stands where a type must is taken for one; a column may have the name of its type.
+DuckDB does the same when it creates a column. So groups store no types that could become outdated. Only names in a type
+position are replaced, so a column may have the name of its type.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ _Types = Mapping[tuple[str, str], str]
 
 
 class _Known:
-    """The types of one database, written out, by folded schema and name."""
+    """This class caches the SQL of one database's user-defined types, by case-folded schema and name."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._known: tuple[int, _Types] = (-1, {})
 
     def types(self) -> _Types:
-        """Those of the catalog in force."""
+        """Return the types of the current catalog."""
         catalog, (version, types) = self._gateway.catalog, self._known
         if version != catalog.version:
             types = {one.key[1:]: type_body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}
@@ -40,14 +40,14 @@ class _Known:
 
 
 def written_out(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
-    """A statement without names of such types. is_columns: it is the parenthesis of a CREATE TABLE instead."""
+    """Inline the user-defined types in a statement or, with `is_columns`, in a CREATE TABLE column list."""
     return with_types_replaced(gateway, text, gateway.shared(_Known).types(), is_columns=is_columns)
 
 
 def with_types_replaced(
     gateway: Gateway, text: str, types: _Types, *, is_columns: bool = False, default_schema: str = "main"
 ) -> str:
-    """Returns a statement with other SQL for some types. types: that SQL, by their folded schema and name."""
+    """Replace type names in a statement with the SQL in `types`, which is keyed by case-folded schema and name."""
     lowered = text.lower()
     if not any(name in lowered for _, name in types):
         return text
@@ -63,7 +63,7 @@ def with_types_replaced(
 
 
 def _of_casts(reader: Reader) -> Iterator[int]:
-    """Where the types of casts begin."""
+    """Yield the index at which the type of each cast begins."""
     for index in range(reader.end):
         if reader.symbol(index) == "::":
             yield index + 1
@@ -80,14 +80,14 @@ def _of_columns(reader: Reader) -> Iterator[int]:
 
 
 def _of_alteration(reader: Reader) -> Iterator[int]:
-    """Where the type begins that an ALTER TABLE gives a column or a field."""
+    """Yield the index of the type that an ALTER TABLE gives a column or a field."""
     alteration = parse_alter(reader.text)
     added = alteration.item[2 * len(alteration.path) - 1 :] if alteration.action is Action.ADD_COLUMN else ()
     return map(reader.lexemes.index, (added or alteration.type)[:1])
 
 
 def _names_in(reader: Reader, start: int) -> Iterator[tuple[int, int, tuple[str, ...]]]:
-    """(first lexeme, the one behind, name) of the type that begins here, or of those that it is made of."""
+    """Yield (start index, end index, name) for the type at `start`, or for its component types."""
     found = name_at(reader.lexemes, start) if start < reader.end else None
     if found is None:
         return

@@ -1,7 +1,7 @@
-"""Columns that an ALTER fills with values that it would not fill in again: those of `random()`, or of `now()`.
+"""This module logs the values of a column that an ALTER fills non-deterministically, as by `random()` or `now()`.
 
-The statement runs as it stands; behind it, the log gets the values that it gave, as an UPDATE of every row.
-Leaves to others: running and recording it (`shard_changes.py`).
+The statement runs unchanged, and is followed in the WAL by an UPDATE of every row with the values that it produced.
+`shard_changes.py` runs and records both.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ _VALUE = '"duckraft value"'
 
 @dataclass(frozen=True, slots=True)
 class FilledColumn:
-    """A column of a table that is filled so. identity: of the rows, without this column."""
+    """This is a column that is filled non-deterministically. `identity` identifies the rows without it."""
 
     table: Table
     name: str
     identity: Identity
 
     def operation(self, connection: duck.Connection, shard: int, settings: Settings) -> Operation | None:
-        """The UPDATE that gives the rows of a shard the values that they have; None if there are no rows.
+        """Return the UPDATE that sets a shard's rows to their current values, or None if there are no rows.
 
-        connection: inside the transaction that has filled the column. Raises errors.Error.
+        `connection` must be inside the transaction that has filled the column. Raises errors.Error.
         """
         target, column = shard_table(self.table, shard), quote_identifier(self.name)
         given = [f"{quote_identifier(name)} AS {old_name(name)}" for name in self.identity.names]
@@ -53,7 +53,7 @@ class FilledColumn:
 
 
 def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> FilledColumn | None:
-    """What an ALTER TABLE fills so, if anything. Raises NotSupportedError."""
+    """Return the column that an ALTER TABLE fills non-deterministically, or None. Raises NotSupportedError."""
     fills = alteration.action in (Action.ADD_COLUMN, Action.SET_TYPE)
     call = unsteady_call(alteration.item or alteration.expression) if fills else None
     if call is None:
@@ -71,7 +71,7 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
 
 
 def filled_again(gateway: Gateway, text: str) -> FilledColumn | None:
-    """The same for a statement as a shard gets it, whose change the catalog has already."""
+    """Return `filled_column` for a shard's statement that is being redone, whose change is already in the catalog."""
     alteration = parse_alter(text)
     table = gateway.catalog.table(*alteration.table[-2:]) if alteration.table else None
     return None if table is None else filled_column(gateway, table, alteration)

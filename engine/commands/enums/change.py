@@ -25,7 +25,7 @@ _LISTING = frozenset({"(", ")", ",", "[", "ANY", "ARRAY"})
 
 @dataclass(frozen=True, slots=True)
 class EnumChange:
-    """One ALTER TYPE. before, after: the type, as DuckDB prints it."""
+    """This describes one ALTER TYPE. `before` and `after` are the type as DuckDB prints it."""
 
     gateway: Gateway
     definition: Definition
@@ -35,7 +35,7 @@ class EnumChange:
 
     @property
     def name(self) -> str:
-        """The qualified name of the type after the change, as SQL."""
+        """Return the qualified name of the type after the change, as SQL."""
         last = self.action.new if isinstance(self.action, RenameType) else self.definition.name
         return f"{quote_identifier(self.definition.schema)}.{quote_identifier(last)}"
 
@@ -44,7 +44,10 @@ class EnumChange:
         return [column for column in table.columns if self._affects(table, column)]
 
     def _affects(self, table: Table, column: Column) -> bool:
-        """A column has no recorded type if it is older than that record, or was declared by its labels."""
+        """Return whether the change affects a column.
+
+        Older columns, and those declared by labels, record no type name.
+        """
         if self.before not in column.type:
             return False
         same = [
@@ -71,9 +74,10 @@ class EnumChange:
         return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: ""}) != sql
 
     def rewritten(self, sql: str, tables: Sequence[Table], what: str, *, is_value: bool = False) -> str:
-        """Returns SQL that means after the change what `sql` means now. Raises ProgrammingError (2BP01).
+        """Return SQL that means after the change what `sql` means now. Raises ProgrammingError (2BP01).
 
-        tables: those that it may read. what: the object that has it. is_value: it computes a value of the type.
+        The SQL may read `tables`, and belongs to the object `what`. `is_value` means that it computes a value of the
+        type.
         """
         if isinstance(self.action, RenameType):
             return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: self.name})
@@ -97,7 +101,10 @@ class EnumChange:
     def _uses_of_label(
         self, sql: str, label: str, owners: dict[str, bool], what: str, *, is_value: bool
     ) -> Iterator[tuple[int, int]]:
-        """Yields the spans of the strings that are this label. owners: whether a column has the type, by name."""
+        """Yield the spans of the strings that are this label.
+
+        `owners` maps column names to whether they have the type.
+        """
         lexemes = significant(sql)
         for at, lexeme in enumerate(lexemes):
             if lexeme.string != label:

@@ -100,7 +100,7 @@ def _statements(change: EnumChange) -> list[str]:
 
 
 def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
-    """Adds what converts a table's columns, and what replaces its defaults and constraints."""
+    """Add the statements that convert a table's columns and replace its defaults and constraints."""
     gateway, alter, affected = change.gateway, f"ALTER TABLE {user_table(table)}", change.columns_of(table)
     steps.columns += (f"{alter} {_conversion(change, table, column)}" for column in affected)
     for one in described_columns(gateway, table).insertable:
@@ -157,7 +157,7 @@ def _check_table(change: EnumChange, table: Table) -> None:
 
 
 def _definitions(change: EnumChange) -> Iterator[str]:
-    """Yields what replaces views and macros. Raises ProgrammingError for a trigger or a materialized view."""
+    """Yield the DDL that replaces views and macros. Raises ProgrammingError for a trigger or a materialized view."""
     catalog = change.gateway.catalog
 
     def rewritten(sql: str, what: str) -> str:
@@ -167,7 +167,7 @@ def _definitions(change: EnumChange) -> Iterator[str]:
         if rewritten(options.query, what := f'materialized view "{name}"') != options.query:
             raise change.obstacle(what)
     for one in (one for one in catalog.definitions if one.kind not in ("SCHEMA", "TYPE")):
-        # A type's name means one in the object's own schema first.
+        # A type name is resolved in the object's own schema first.
         types = (other for other in catalog.definitions if other.key[:2] == ("TYPE", one.key[1]))
         names = {other.key[1:]: _name(other) for other in types}
         sql = with_types_replaced(change.gateway, one.sql, names, default_schema=one.schema)

@@ -1,1 +1,1 @@
-"""Statements that read and write files: export, import, Parquet, and irregular CSV and JSON."""
+"""This package runs statements that read and write files: export, import, Parquet, and irregular CSV and JSON."""

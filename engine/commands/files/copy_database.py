@@ -1,4 +1,4 @@
-"""COPY FROM DATABASE: everything of this database into an attached one, or the other way round, or nothing."""
+"""This module runs COPY FROM DATABASE between this database and an attached one, copying all or nothing."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ _COMMENTED = {
     "TYPE": ("types", "[schema_name, type_name]"),
     "MACRO": ("functions", "[schema_name, function_name]"),
 }
-"""By what COMMENT ON calls them: DuckDB's list of them, and the name in it."""
+"""This maps each COMMENT ON kind to its `duckdb_…()` function and the expression for an object's name."""
 
 
 def copy_database(context: Context, statement: Statement) -> Result:
-    """COPY FROM DATABASE one TO other [(SCHEMA | DATA)]. Raises errors.Error."""
+    """Run COPY FROM DATABASE source TO target [(SCHEMA | DATA)]. Raises errors.Error."""
     sql, parsed = statement.text, statement.transfer
     if parsed is None:
         duck.execute(context.connections.gateway, sql)
@@ -80,7 +80,7 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
             run_all(context, said)
         if "DATA" in parts:
             inserts = [_insert(table, _name(table), _name(table, source)) for table in tables]
-            # Rows of tables that are taken away if it fails need no transaction.
+            # New tables are dropped on failure, so their rows need no transaction.
             run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
 
 
@@ -90,7 +90,7 @@ def _written(connection: duck.Connection) -> tuple[str, list[Outlined]]:
 
 
 def _comments(connection: duck.Connection, database: str) -> list[str]:
-    """The COMMENT ON statements of everything in an attached database that has a comment."""
+    """Return the COMMENT ON statements for all commented objects in an attached database."""
     listed = " UNION ALL ".join(
         f"SELECT '{kind}{' TABLE' if is_table else ''}', {name}, comment FROM system.main.duckdb_{function}()"
         f" WHERE database_name = $1 AND comment IS NOT NULL"
@@ -109,6 +109,6 @@ def _name(table: Outlined, *database: str) -> str:
 
 
 def _insert(table: Outlined, target: str, source: str) -> str:
-    """The INSERT of all rows of one table into another that is like it."""
+    """Return an INSERT that copies all rows of `source` into `target`."""
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     return f"INSERT INTO {target} ({columns}) SELECT {columns} FROM {source}"

@@ -1,7 +1,7 @@
-"""The rows of tables over groups, for what reads all tables of this database by DuckDB.
+"""This module streams the rows of distributed tables to DuckDB, for statements that read the whole database.
 
-Promises: all tables are as of one moment. Rows pass through this node, which needs no room for them.
-Leaves to others: how groups come to show one moment (`cluster/distributed/transactions/consistent_snapshots.py`).
+All tables are read from one consistent snapshot (`cluster/distributed/transactions/consistent_snapshots.py`). The rows
+pass through this node without being stored.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from ...types import quote_identifier
 
 @contextmanager
 def one_moment(context: Context, connection: duck.Connection, tables: Iterable[Outlined]) -> Iterator[None]:
-    """While the block lasts, `rows_of` shows all tables as they are now. Raises errors.Error.
+    """Make `rows_of` read all tables from one consistent snapshot inside the block. Raises errors.Error.
 
-    connection: has begun a snapshot, and done nothing in it yet. The caller keeps the definitions as they are and, in a
-    transaction block, has locked the distributed tables.
+    `connection` must have begun a snapshot and not used it yet. The caller must prevent DDL and, in a transaction
+    block, have locked the distributed tables.
     """
     if context.connections.transactions.explicit is not None or not any(
         context.gateway.find_grouped(table.name) for table in tables
@@ -37,11 +37,11 @@ def one_moment(context: Context, connection: duck.Connection, tables: Iterable[O
     context.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").close()
     try:
         if transactions.explicit is not None:
-            # Whoever has the lock on them waits for the caller.
+            # Take no locks against DDL: a session that holds them would be waiting for the caller.
             transactions.explicit.keeps_definitions = True
         transactions.snapshots.along = connection
         try:
-            context.run("SELECT 1").fetchall()  # The first statement settles the moment.
+            context.run("SELECT 1").fetchall()  # The first statement takes the snapshot.
         finally:
             transactions.snapshots.along = None
         yield
@@ -52,9 +52,9 @@ def one_moment(context: Context, connection: duck.Connection, tables: Iterable[O
 
 @contextmanager
 def rows_of(context: Context, connection: duck.Connection, table: Outlined) -> Iterator[str]:
-    """What stands behind FROM in one statement that reads any table of the database. Raises errors.Error.
+    """Yield a FROM item by which one statement can read a local or distributed table. Raises errors.Error.
 
-    connection: which runs it; none of the session's.
+    The statement runs on `connection`, which must not be one of the session's.
     """
     name = ".".join(map(quote_identifier, table.name))
     if context.gateway.find_grouped(table.name) is None:

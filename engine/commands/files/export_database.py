@@ -1,10 +1,10 @@
-"""EXPORT DATABASE: a whole database as a directory; and which statement of its family is meant.
+"""This module runs EXPORT DATABASE, and dispatches IMPORT DATABASE and COPY FROM DATABASE to their modules.
 
-A directory is what DuckDB's EXPORT writes, and any DuckDB can import it: `schema.sql`, `load.sql`, one file a table.
-How a table is sharded stands in `schema.sql` as a comment behind its columns, which only our IMPORT reads. So does what
-the format of the files loses: `exact.duckdb` has the tables with types that it has no way for.
-Promises: an export has all rows as of one moment. One that fails leaves the directory as it was.
-Leaves to others: IMPORT (`import_database.py`), COPY FROM DATABASE (`copy_database.py`).
+An export is a directory in DuckDB's own format, which any DuckDB can import: `schema.sql`, `load.sql`, and one file per
+table. Each table's sharding is a comment after its columns in `schema.sql`, which only duckraft reads. Tables with
+types that the file format cannot represent are also saved in `exact.duckdb`, and marked by a comment in `load.sql`.
+
+All rows come from one consistent snapshot. A failed export leaves the directory unchanged.
 """
 
 from __future__ import annotations
@@ -64,18 +64,18 @@ from .import_database import (
 )
 
 _MARK = re.compile(r"\*(?=/)|/(?=\*)")
-"""The first half of what would begin or end a comment."""
+"""This matches the first character of a comment delimiter."""
 _LONG = re.compile(
     r"(?!(?:DECIMAL|ENUM)[^\]]*$).*?(?:VARCHAR|BLOB|JSON|BIT|BIGNUM|GEOMETRY|VARIANT|[\[(])", re.DOTALL
 )
-"""Types whose texts may have more than `_SHORT_BYTES`."""
+"""This matches the types whose text form may exceed `_SHORT_BYTES`."""
 _SHORT_BYTES = 64
 _LONGEST_ROW_BYTES = 2_000_000
-"""DuckDB reads no longer rows of CSV, unless it is told that there are some."""
+"""DuckDB rejects longer CSV rows unless `max_line_size` is given."""
 
 
 def transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """EXPORT DATABASE, IMPORT DATABASE, COPY FROM DATABASE. Raises errors.Error."""
+    """Run EXPORT DATABASE, IMPORT DATABASE or COPY FROM DATABASE. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
     transaction = context.connections.transactions.explicit
@@ -97,7 +97,7 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
 
 
 def pragma(context: Context, parsed: Configuration) -> Result | None:
-    """PRAGMA import_database and copy_database, which are IMPORT and COPY FROM DATABASE; None for another PRAGMA."""
+    """Run PRAGMA import_database or copy_database as the equivalent statement. Return None for any other PRAGMA."""
     name = parsed.name if parsed.verb == "PRAGMA" else ""
     arguments = [lexeme for lexeme in parsed.value[1:-1] if lexeme.text != ","]
     if name == "import_database" and len(arguments) == 1:
@@ -112,7 +112,7 @@ def pragma(context: Context, parsed: Configuration) -> Result | None:
 
 
 def _export_own(context: Context, transaction: Transaction, statement: Statement) -> Result:
-    """EXPORT DATABASE of what a transaction sees. It reads by other connections, as a change of definitions does."""
+    """Export the database as a transaction sees it. Like DDL, the export reads through other connections."""
     if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
         raise NotSupportedError(
             "EXPORT can run inside a transaction block only at READ COMMITTED and on the primary",
@@ -120,15 +120,16 @@ def _export_own(context: Context, transaction: Transaction, statement: Statement
             hint="COMMIT or ROLLBACK first.",
         )
     if names := ", ".join(user_table(one.table) for one in context.gateway.catalog.grouped.values()):
-        context.run(f"LOCK TABLE {names} IN SHARE MODE").close()  # Each is read by a statement of its own.
+        # Each table is read by a separate statement.
+        context.run(f"LOCK TABLE {names} IN SHARE MODE").close()
     if transaction.has_written or transaction.defines:
         with changing_definitions(context, statement):
-            pass  # Now other connections see its rows.
+            pass  # This makes the transaction's rows visible to other connections.
     return _export(context, statement)
 
 
 def _export(context: Context, statement: Statement) -> Result:
-    """EXPORT DATABASE [name TO] 'directory' [(options)]."""
+    """Run EXPORT DATABASE [name TO] 'directory' [(options)]."""
     parts = statement.transfer
     if parts is None or parts.source.lower() not in ("", HOME):
         duck.execute(context.connections.gateway, statement.text)
@@ -159,9 +160,9 @@ def _export(context: Context, statement: Statement) -> Result:
 
 @contextmanager
 def _coming_into(directory: Path) -> Iterator[Path]:
-    """A directory for files that come into `directory` when the block has ended well. If not, that stays as it was.
+    """Yield a staging directory whose files are moved into `directory` only if the block succeeds.
 
-    `schema.sql` comes last, without which nothing is an export. Raises OperationalError.
+    `schema.sql` is moved last, because it marks an export as complete. Raises OperationalError.
     """
     made = False
     try:
@@ -174,7 +175,7 @@ def _coming_into(directory: Path) -> Iterator[Path]:
             (directory / SCHEMA).unlink(missing_ok=True)
             for file in sorted(folder.iterdir(), key=lambda file: file.name == SCHEMA):
                 there = directory / file.name
-                if there.is_dir():  # Some options make a directory of a table.
+                if there.is_dir():  # Some options export a table as a directory.
                     shutil.rmtree(there)
                 file.replace(there)
         finally:
@@ -189,7 +190,7 @@ def _coming_into(directory: Path) -> Iterator[Path]:
 
 
 def _reading(context: Context, folder: Path, options: str) -> tuple[str, str]:
-    """The options with which DuckDB loads what it exports with these `options`, and how its files' names end."""
+    """Return the COPY FROM options and the file suffix that DuckDB uses for an export with `options`."""
     place = folder / "sample"
     with scratch(context.gateway, "duckraft_sample") as connection:
         duck.execute(connection, "CREATE TABLE duckraft_sample.t (x INTEGER)")
@@ -201,7 +202,7 @@ def _reading(context: Context, folder: Path, options: str) -> tuple[str, str]:
 
 
 def _for_rows(reading: str, longest_bytes: int) -> str:
-    """The options of a COPY … FROM for rows of CSV up to this size; 0 for other formats."""
+    """Add `max_line_size` to COPY FROM options if CSV rows need it. `longest_bytes` is 0 for other formats."""
     if longest_bytes <= _LONGEST_ROW_BYTES:
         return reading
     return f"{reading.removesuffix(')')}, max_line_size {longest_bytes})"
@@ -215,9 +216,9 @@ def _write_rows(
     suffix: str,
     options: tuple[str, str],
 ) -> list[tuple[Outlined, int, str]]:
-    """Write the files of the tables.
+    """Write the tables' files.
 
-    Returns for each the size of its longest row of CSV, at most, and what stands behind the statement that loads it.
+    Return each table with a bound on its longest CSV row, and the suffix for its statement in `load.sql`.
     """
     file_format, writing = options
     inexact = {
@@ -260,7 +261,7 @@ def _write_rows(
 
 
 def _longest_row_bytes(context: Context, connection: duck.Connection, table: Outlined) -> int:
-    """How long a row of CSV is at most: each character of a text may be a quote, which is doubled."""
+    """Return an upper bound on a table's CSV row size, assuming that every character is a quote and is doubled."""
     sizes = " + ".join(
         f"coalesce(2 * system.main.strlen(CAST({quote_identifier(column.name)} AS VARCHAR)), 0) + 3"
         for column in table.columns
@@ -274,8 +275,7 @@ def _longest_row_bytes(context: Context, connection: duck.Connection, table: Out
 
 
 def _with_clauses(context: Context, schema: str) -> str:
-    """`schema.sql` with the sharding of each table as a comment behind its columns, and their declared types before
-    DuckDB's."""
+    """Annotate `schema.sql` with comments for each table's sharding, sort key and declared column types."""
     lines: list[str] = []
     for statement in split_script(schema).all_statements():
         text = statement.text
@@ -290,10 +290,10 @@ def _with_clauses(context: Context, schema: str) -> str:
             closing = matching_parenthesis(lexemes, opening) if opening is not None else None
             if table is not None and closing is not None:
                 end = lexemes[closing].end
-                # A key may hold what begins or ends a comment, as 'image/*' does.
+                # A key value may contain a comment delimiter, as 'image/*' does.
                 said = table.strategy.clause() if grouped is None else clause_of(grouped)
                 clause = _MARK.sub(r"\g<0>' || '", said)
-                # A name that would end the comment cannot be written, and costs only the order.
+                # A column name that would end the comment cannot be written, so the sort key is omitted.
                 order = sort_clause(table.sort_key)
                 order = f" /* duckraft order: {order}*/" if order and not _MARK.search(order) else ""
                 text = f"{text[:end]} /* duckraft: {clause} */{order}{text[end:]}"

@@ -1,7 +1,7 @@
-"""Tells what is guessed about the CSV files that a statement reads.
+"""This module sends notices about what DuckDB has to guess in the CSV and JSON files that a statement reads.
 
-Promises: what cannot be looked at twice, such as a pipe or a file of another machine, is not looked at.
-Leaves to others: what is a guess (`storage/text_files`), reading the files for the statement itself.
+Inputs that cannot be read twice, such as pipes and remote files, are not inspected. `storage/text_files` detects the
+guesses.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ _ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
 
 
 def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
-    """Let the session's user know what is guessed about the files that a statement is going to read."""
+    """Add notices about the guesses made for the files that a statement is about to read."""
     try:
         found = list(_readings(context, statement.in_words(statement.numbered.text), parameters))
     except Error:
-        return  # The statement will say it.
+        return  # The statement itself reports the error.
     for name, reading in found:
         files = files_meant(name, "json" if reading.is_json else "csv")
         sample = take_sample(files[0]) if files else None
@@ -45,7 +45,7 @@ def add_notices(context: Context, statement: Statement, parameters: Parameters) 
 def _readings(
     context: Context, statement: Statement, parameters: Parameters
 ) -> Iterator[tuple[str, Reading]]:
-    """The files that a statement reads, and how."""
+    """Yield the name of each file that a statement reads, and how it is read."""
     gateway, text = context.gateway, statement.text
     if statement.kind is StatementKind.COPY_FROM:
         copied = copied_file(gateway, context.connections.gateway, text, parameters)
@@ -101,7 +101,7 @@ def _read(
 
 
 def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
-    """The columns that an INSERT fills with those of a file, one after the other; none if it does not do just that."""
+    """Return the columns that an INSERT fills positionally from a single file, or () for any other INSERT."""
     parts = parse_insert(text)
     table = None if parts is None else gateway.find_listed(parts.name)
     if parts is None or table is None or parts.by_name:
@@ -117,7 +117,7 @@ def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
 
 
 def text_of(literal: str, parameters: Parameters) -> str:
-    """The name that a literal, a quoted identifier or a parameter has for a file."""
+    """Return the file name given by a literal, a quoted identifier or a parameter."""
     given = parameters_in(literal, parameters)
     if isinstance(given, Mapping):
         return str(next(iter(given.values()), ""))

@@ -1,9 +1,8 @@
-"""IMPORT DATABASE: what an export holds, brought into this database, all of it or nothing.
+"""This module runs IMPORT DATABASE, which imports all of an export (`export_database.py`) or nothing.
 
-What a DuckDB exported is imported too; its tables are sharded as if CREATE TABLE said nothing about it.
-Promises: an import that fails takes away what it has made, and says which statement of which file it was. Tables that
-were over groups are so again, if there are any. Others go there only from a database without groups.
-Leaves to others: writing exports (`export_database.py`).
+Exports of plain DuckDB are accepted too, and their tables get the default sharding. A failed import drops what it has
+created, and reports the failing statement and its file. Distributed tables are distributed again if this database has
+groups. Other tables may be distributed only if the export contains no distributed tables.
 """
 
 from __future__ import annotations
@@ -41,35 +40,36 @@ from ...types import quote_identifier, quote_string
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
 EXACT_MARK = "/* duckraft: as in exact.duckdb */"
-"""Behind the statement that loads a table whose values the format of the files changes."""
+"""This comment follows the statement that loads a table whose values the file format would change."""
 
 _CLAUSE = re.compile(r"/\*\s*duckraft:\s*(.*?)\s*\*/", re.DOTALL)
 _ORDER = re.compile(r"/\* duckraft order: (.*?) \*/", re.DOTALL)
 _GROUPS = re.compile(r" ON GROUPS \((.*)\)$")
 _LISTING_SHARDS = ("SHARD BY RANGE", "SHARD BY DIRECTORY")
-"""Such tables may have too few shards for more groups than they had."""
+"""These strategies list their shards, so they may have too few for more groups than before."""
 _TYPE = re.compile(r"/\* duckraft type: (\S+) \*/ [^/]* /\*\*/")
 _KEY = re.compile(r"/\* duckraft key: (.*?) \*/\n", re.DOTALL)
 _TRIGGER = re.compile(r'^/\* duckraft trigger: (".*") \*/\n', re.MULTILINE)
 _MISSING = ("42P01", "42883")
-"""Of errors about a relation or a function that is not there."""
+"""These SQLSTATEs report a missing relation or function."""
 _MAKING = CREATE_OBJECT | {StatementKind.CREATE_INDEX}
 
 Made = list[tuple[str, tuple[str, ...]]]
-"""What was made, in that order: its kind as DROP has it, and its name."""
+"""This lists the created objects in order, each with its kind (as in DROP) and its name."""
 
 
 def import_database(context: Context, command: Statement) -> Result:
-    """IMPORT DATABASE 'directory'. Raises errors.Error."""
+    """Run IMPORT DATABASE 'directory'. Raises errors.Error."""
     sql = command.text
     if command.transfer is None:
-        duck.execute(context.connections.gateway, sql)  # DuckDB's own error.
+        duck.execute(context.connections.gateway, sql)  # Let DuckDB raise its own error.
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
     directory = command.transfer.source
     schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
     current = (context.search_path or SearchPath()).current
     if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:
-        with context.connections.reader(None) as connection:  # No session's own connection changes its path.
+        # A session's own connection must never change its search path.
+        with context.connections.reader(None) as connection:
             duck.execute(
                 connection, f"USE {quote_identifier(current.database)}.{quote_identifier(current.schema)}"
             )
@@ -87,7 +87,7 @@ def import_database(context: Context, command: Statement) -> Result:
     with all_or_nothing(context) as made:
         had_groups = any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema))
         run_schema(context, bare, made, keys_later, may_spread=not had_groups)
-        # Rows for tables that were there before do not go with what is taken away: they are a transaction.
+        # Preexisting tables are not dropped on failure, so they are loaded in a transaction.
         tables = {_place(name) for kind, name in made if kind == "TABLE"}
         for statement, parts in loads:
             if _place(parts.name) in tables:
@@ -103,7 +103,7 @@ def import_database(context: Context, command: Statement) -> Result:
 
 
 def _make_trigger(context: Context, text: str) -> None:
-    """Make one, of the text in its comment. One whose body no longer fits its tables must not keep the rows away."""
+    """Create a trigger from its comment. If it no longer fits its tables, warn instead of failing the import."""
     try:
         sql = json.loads(text)
     except ValueError:
@@ -118,30 +118,30 @@ def _make_trigger(context: Context, text: str) -> None:
 
 
 def key_comment(sql: str) -> str:
-    """A line of `schema.sql` with the statement that adds a foreign key, which only this IMPORT runs, behind the rows.
+    """Return a `schema.sql` comment with a foreign key's DDL, which only duckraft runs, after loading the rows.
 
-    Other databases go by the CREATE TABLE, which says less of the key.
+    Other databases use the CREATE TABLE, which has fewer details of the key.
     """
     return f"/* duckraft key: {sql.replace('*/', '* /')} */\n"
 
 
 def trigger_comment(sql: str) -> str:
-    """A line of `schema.sql` with the statement that makes a trigger, which only this IMPORT runs, behind the rows."""
-    text = json.dumps(sql).replace("/", "\\u002f")  # Nothing in it begins or ends a comment.
+    """Return a `schema.sql` comment with a trigger's DDL, which only duckraft runs, after loading the rows."""
+    text = json.dumps(sql).replace("/", "\\u002f")  # Escape any comment delimiters.
     return f"/* duckraft trigger: {text} */\n"
 
 
 def type_comment(declared: str, duckdb: str) -> str:
-    """A column's type in `schema.sql`: DuckDB's, behind the declared one, which only this IMPORT reads."""
+    """Return a column's DuckDB type for `schema.sql`, after a comment with its declared type for duckraft."""
     return f"/* duckraft type: {declared} */ {duckdb} /**/"
 
 
 @contextmanager
 def all_or_nothing(context: Context) -> Iterator[Made]:
-    """What is made inside, and noted in the list, is taken away again if the block fails."""
+    """Yield a list in which to record created objects, and drop them if the block fails."""
     made: Made = []
     if context.connections.transactions.explicit is not None:
-        yield made  # The transaction fails with it.
+        yield made  # A failure aborts the transaction, which undoes everything.
         return
     try:
         yield made
@@ -161,14 +161,14 @@ def run_schema(
     *,
     may_spread: bool = True,
 ) -> None:
-    """Make what a `schema.sql` defines; a comment of ours becomes the clause that it holds. Raises errors.Error.
+    """Create the objects of a `schema.sql`, turning duckraft's comments into clauses. Raises errors.Error.
 
-    keys_later: tables that are made without their foreign keys. may_spread: whether those that were not over groups
-    may go there.
+    The tables in `keys_later` are created without their foreign keys. `may_spread` allows local tables to be
+    distributed.
     """
     waiting = split_script(schema).all_statements()
     while waiting:
-        # An export has views by their names, and one may read another that comes later.
+        # An export sorts views by name, so a view may depend on a later one.
         failed: list[tuple[StatementText, Error]] = []
         for statement in waiting:
             try:
@@ -191,7 +191,7 @@ def _define(
     *,
     may_spread: bool,
 ) -> None:
-    """Run a statement of a `schema.sql`, and note what it has made."""
+    """Run a statement of `schema.sql`, and record the object that it creates."""
     text = _TYPE.sub(rf"{POSTGRESQL}.\1", statement.text)
     text = _ORDER.sub(r"\1", text)
     text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=not may_spread), text)
@@ -209,9 +209,10 @@ def _define(
 
 
 def _clause(context: Context, text: str, *, stays: bool) -> str:
-    """How a table is sharded: over its groups if this database has them, else over those that it has, if any.
+    """Adapt a sharding clause to this database: use the table's original groups if they exist, or else the available
+    ones.
 
-    stays: whether one that had none is to have none here, too.
+    `stays` keeps a local table local.
     """
     groups = _GROUPS.search(text)
     known = () if context.gateway.groups is None else context.gateway.groups.names()
@@ -232,11 +233,11 @@ def run_all(context: Context, statements: Iterable[str]) -> None:
 
 
 def _drop(context: Context, made: Made) -> list[str]:
-    """Take away what was made, the last first. Returns the names of what cannot be."""
+    """Drop the created objects in reverse order, and return the names of those that could not be dropped."""
     left = []
     for kind, name in reversed(made):
         written = ".".join(map(quote_identifier, name))
-        cascade = " CASCADE" if kind == "TABLE" else ""  # Foreign keys may link tables in a circle.
+        cascade = " CASCADE" if kind == "TABLE" else ""  # Foreign keys may form a cycle.
         try:
             _run(context, f"DROP {kind} IF EXISTS {written}{cascade}")
         except Error:
@@ -250,7 +251,7 @@ def _load(context: Context, directory: str, statement: StatementText, parts: Cop
         if statement.text.endswith(EXACT_MARK):
             _load_exactly(context, directory, parts.name)
             return
-        # An export may have been moved since: its files are beside it, wherever they once were.
+        # The export may have been moved, so look for the file in its current directory.
         file = quote_string(str(PurePath(directory) / PurePath(parts.file[1:-1].replace("''", "'")).name))
         options = dict(parts.options)
         if format_of(file, options) == "csv":
@@ -260,7 +261,7 @@ def _load(context: Context, directory: str, statement: StatementText, parts: Cop
 
 
 def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> None:
-    """Take the rows of a table from the database that an export has beside its files."""
+    """Load a table's rows from the export's `exact.duckdb`."""
     source = f"import_{uuid.uuid4().hex}"
     connection = context.connections.gateway
     place = quote_string(str(PurePath(directory) / EXACT))
@@ -276,13 +277,13 @@ def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> No
 
 
 def _place(name: tuple[str, ...]) -> tuple[str, str]:
-    """Schema and name of a table, to be compared."""
+    """Return a table's case-folded (schema, name)."""
     *above, last = name
     return (folded(above[-1]) if above else "main", folded(last))
 
 
 def _text(context: Context, directory: str, name: str) -> str:
-    """A file of an export. Raises errors.Error."""
+    """Read a text file of an export. Raises errors.Error."""
     path = str(PurePath(directory) / name)
     query = f"SELECT content FROM system.main.read_text({quote_string(path)})"
     found = duck.rows(context.connections.gateway, query)
@@ -297,7 +298,7 @@ def _text(context: Context, directory: str, name: str) -> str:
 
 @contextmanager
 def _named(statement: StatementText, file: str) -> Iterator[None]:
-    """An error inside says which statement of which file it is about."""
+    """Add the failing statement and its location in `file` to any error raised in the block."""
     try:
         yield
     except Error as error:

@@ -1,9 +1,10 @@
-"""CSV and JSON files that a statement reads, as people save them.
+"""This module lets statements read the irregular CSV and JSON files that people save.
 
-Promises: a byte order mark, a closing Ctrl-Z and another encoding, if it is named, make no difference: a copy takes the
-file's place, which is gone when the next one is made, or with the session. Without a name another encoding is refused.
-What is guessed is told. COPY … FROM skips blank lines, and goes by the names of a header where it is asked to.
-Leaves to others: what is odd about a file (`storage/text_files`), where files are named (`parser/files.py`).
+A file with a byte order mark, a trailing Ctrl-Z or another declared encoding is replaced by a clean copy, which lasts
+at most until the next copy is made or the session ends. An undeclared encoding other than UTF-8 is refused. Guesses are
+reported as notices. COPY … FROM skips blank lines, and matches columns by header name on request.
+
+`storage/text_files` detects the irregularities, and `parser/files.py` finds the files in a statement.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNO
 def reading_files(
     context: Context, statement: Statement, parameters: Parameters
 ) -> Iterator[tuple[Statement, Parameters]]:
-    """The statement as it is to be run in the block, with its parameters. Raises errors.Error."""
+    """Yield a statement and its parameters, rewritten to read clean copies where needed. Raises errors.Error."""
     is_copy = statement.kind is StatementKind.COPY_FROM
     files = _Files(context)
     text, parameters = (files.copy if is_copy else files.query)(statement.text, parameters)
@@ -59,32 +60,32 @@ def reading_files(
 
 
 def with_readable_files(context: Context, query: str) -> str:
-    """A query with copies for the files that DuckDB would misread, to ask what it gives. Raises errors.Error."""
+    """Rewrite a query, for describing it, to use copies of files that DuckDB would misread. Raises errors.Error."""
     return _Files(context).query(query, None)[0]
 
 
 def drop_copies(context: Context) -> None:
-    """Remove the copies of files that a session has made. What still reads one goes on."""
+    """Delete the session's file copies. Reads in progress can continue."""
     while context.file_copies:
         shutil.rmtree(context.file_copies.pop(), ignore_errors=True)
 
 
 class _Files:
-    """Those of one statement."""
+    """This class prepares the input files of one statement."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._read: list[str] = []
         self._files: list[Path] = []
         self._renamed: list[tuple[str, str]] = []
-        """How the paths of copies begin, and how those of their files do."""
+        """This pairs each path prefix of the copies with that of the original files."""
         self._paths: dict[str, str] = {}
-        """The names of the files, by the paths from which DuckDB reads them."""
+        """This maps the paths that DuckDB reads to the original file names."""
         self._load: refusals.Load | None = None
         drop_copies(context)
 
     def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """A statement that names files in its FROM."""
+        """Rewrite a statement that names files in a FROM clause, and return its SQL and parameters."""
         text = number_parameters(sql)
         edits: list[tuple[int, int, str]] = []
         for source in file_sources(text):
@@ -115,7 +116,7 @@ class _Files:
         return text, parameters_in(text, parameters) or None
 
     def copy(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """A COPY … FROM."""
+        """Rewrite a COPY … FROM, and return its SQL and parameters."""
         text = number_parameters(sql)
         parts = parse_copy(text)
         if parts is None:
@@ -155,7 +156,7 @@ class _Files:
         return text, parameters_in(text, parameters) or None
 
     def _with_names(self, source: FileSource) -> list[tuple[int, int, str]]:
-        """Edits of a source whose files were copied: a column with their names has those that the user knows."""
+        """Return the edits that make a source's `filename` column show the original names instead of the copies'."""
         option = source.options.get("filename")
         if option is None or option.value.lower() == "false":
             return []
@@ -171,7 +172,7 @@ class _Files:
         ]
 
     def explained(self, error: Error, *, is_copy: bool) -> Error:
-        """The same error, about the file that the user knows."""
+        """Rewrite an error so that it explains the problem in terms of the user's original file."""
         if self._load is not None and not _WRONG_ENCODING.search(error.message):
             error = refusals.explained(error, self._paths, self._load)
         for copy, name in self._renamed:
@@ -181,7 +182,7 @@ class _Files:
                 sample = take_sample(path)
                 found = UTF_8 if sample is None else looks_like(sample.head)
                 if found == UTF_8 and len(self._files) == 1:
-                    found = OTHER  # As its later lines are.
+                    found = OTHER  # The invalid bytes must be in later lines.
                 if found != UTF_8:
                     hint = "Specify the encoding, for example encoding = 'windows-1252', or save the file as UTF-8."
                     return refusal(path.name, found, hint)
@@ -193,7 +194,7 @@ class _Files:
     def _columns(
         self, parts: CopyParts, file: str, options: Mapping[str, str], *, by_name: bool
     ) -> tuple[str, ...] | None:
-        """The columns that the fields of a file fill: those of its header. Raises errors.Error."""
+        """Return the columns to load for BY NAME or HEADER MATCH, using the file's header. Raises errors.Error."""
         connection = self._context.connections.gateway
         names = names_in_file(connection, file, options)
         if by_name:
@@ -221,7 +222,10 @@ class _Files:
     def _readable(
         self, names: Sequence[str], options: Mapping[str, str], *, is_json: bool
     ) -> list[str] | None:
-        """What DuckDB reads in the place of these files and patterns; None if they will do. Raises errors.Error."""
+        """Return the paths of clean copies for these files and patterns, or None to use the originals.
+
+        Raises errors.Error.
+        """
         codec = codec_of(options["encoding"].strip("'")) if "encoding" in options else None
         skips = "skip" in options
         flawed: dict[Path, bool | None] = {}
@@ -241,7 +245,7 @@ class _Files:
             return None
         root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
         self._context.file_copies.append(root)
-        # A path below may tell a partition, and a pattern means the same files there.
+        # Mirror the directory structure, since paths may encode partitions and patterns must match the same files.
         self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
         self._paths = {_place(root, str(file)): str(file) for file in flawed}
         for file, is_flawed in flawed.items():
@@ -263,7 +267,7 @@ class _Files:
 
 
 def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool) -> bool | None:
-    """Whether DuckDB would misread a file; None if no copy can be made of it. Raises DataError."""
+    """Return whether DuckDB would misread a file, or None if it cannot be copied. Raises DataError."""
     sample = take_sample(path)
     if sample is None:
         return None
@@ -299,13 +303,13 @@ def _mixes_line_ends(sample: Sample, codec: str | None, *, is_json: bool) -> boo
 
 
 def _place(root: Path, name: str) -> str:
-    """Where the copy of a file is, or those of a pattern."""
+    """Return the path under `root` for the copy of a file or a pattern."""
     if ".." in Path(name).parts:
         name = os.path.abspath(name)  # noqa: PTH100  (it keeps symbolic links, as a pattern does)
     return f"{root}/top{name}" if name.startswith("/") else f"{root}/here/{name}"
 
 
 def _as_duckdb_has_it(encoding: str) -> str:
-    """An encoding in quotes, by the name that DuckDB has for it if it can read it itself."""
+    """Return DuckDB's own name for a quoted encoding, if it supports that encoding natively."""
     names = {UTF_8: "'utf-8'", "iso8859-1": "'latin-1'", "utf-16": "'utf-16'"}
     return names.get(codec_of(encoding.strip("'")), encoding)

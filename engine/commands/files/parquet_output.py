@@ -1,8 +1,9 @@
-"""COPY … TO a Parquet file, of which COPY … FROM reads the same values.
+"""This module makes COPY … TO a Parquet file lossless, so that COPY … FROM reads the same values back.
 
-DuckDB writes a HUGEINT as a DOUBLE, an INTERVAL without its microseconds and a time without its offset. Columns in
-which that changes no value are written so. Where one would be changed the column comes as texts, and a notice says so.
-Leaves to others: all other formats and statements (`utility.py`), which types those are (`storage/file_types.py`).
+DuckDB writes a HUGEINT as a DOUBLE, an INTERVAL without its microseconds and a time without its offset. A column is
+written that way if none of its values changes, and otherwise as text, with a notice.
+
+`utility.py` handles other formats, and `storage/file_types.py` knows the affected types.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ from ...types import Column, Parameters, quote_identifier, quote_string
 _CHANGED = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"
 _INTEGERS = re.compile(r"\bU?HUGEINT(?=[\[,)]|$)")
 _NOT_KEPT = r"-\d|\.\d{3}\d*[1-9]|[+-](?:0[1-9]|1\d|00:)"
-"""In the text of an INTERVAL or a time: a negative part, microseconds, or an offset."""
+"""This matches a negative part, microseconds or an offset in the text of an INTERVAL or a time."""
 
 
 def copy_exactly(
     context: Context, sql: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
 ) -> Result:
-    """Run a COPY … TO. run: runs its text, or another one in its place. Raises errors.Error."""
+    """Run a COPY … TO by passing its SQL, or a lossless replacement, to `run`. Raises errors.Error."""
     found = parse_copy_to(sql)
     if found is None or not found.is_parquet:
         return run(sql, parameters)
@@ -39,12 +40,12 @@ def copy_exactly(
     try:
         columns = columns_of(duck.relation(connection, source, used))
     except Error:
-        return run(sql, parameters)  # It says where the mistake is.
+        return run(sql, parameters)  # The original statement reports the error's position.
     checks = {column: check for column in columns if (check := _check(column))}
     if not checks or len({column.name.lower() for column in columns}) < len(columns):
         return run(sql, parameters)
     rows = f"({source})"
-    if not is_table:  # What takes long to find out is not asked twice.
+    if not is_table:  # Materialize the query, so that it does not run twice.
         rows = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
         duck.execute(connection, f"CREATE TABLE {rows} AS {source}", used)
     try:
@@ -64,7 +65,7 @@ def copy_exactly(
 
 
 def _check(column: Column) -> str:
-    """SQL of whether Parquet keeps a value of a column; empty if it keeps all."""
+    """Return an SQL condition for whether Parquet preserves a column's value, or "" if it always does."""
     name, kind = quote_identifier(column.name), column.type
     checks = []
     doubles = _INTEGERS.sub("DOUBLE", kind)

@@ -21,20 +21,20 @@ from ...settings import (
 
 
 def replicas_of(value: str) -> int | None:
-    """How many nodes keep each shard; None for all. Raises ProgrammingError (22023)."""
+    """Parse the number of replicas per shard, where None means all nodes. Raises ProgrammingError (22023)."""
     return None if (text := CLUSTER_SETTINGS["replicas"].checked(value)) == ALL_NODES else int(text)
 
 
 def webhook_url(value: str) -> str:
-    """An address that can be told of alerts; empty for `none`. Raises ProgrammingError (22023)."""
+    """Parse the URL to which alerts are sent, returning "" for `none`. Raises ProgrammingError (22023)."""
     return "" if (url := CLUSTER_SETTINGS["alert_webhook"].checked(value)) == "none" else url
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterSettings:
-    """The values, as those that act on them need them.
+    """These are the parsed values of a cluster's settings.
 
-    replication_mode: a text that `replication` reads. replica_lag_limit_s: None for any time.
+    `replication_mode` is text that `replication` interprets. `replica_lag_limit_s` is None if there is no limit.
     """
 
     replication_mode: str
@@ -46,7 +46,7 @@ class ClusterSettings:
 
     @classmethod
     def of(cls, values: Mapping[str, str]) -> ClusterSettings:
-        """From the texts, or the defaults where there are none. See `with_defaults`."""
+        """Parse stored setting values, using the defaults for missing ones. See `with_defaults`."""
         known = with_defaults(values)
 
         def seconds(name: str) -> float:
@@ -63,9 +63,9 @@ class ClusterSettings:
 
 
 def with_defaults(values: Mapping[str, str]) -> dict[str, str]:
-    """The value of every setting. values: those that were set.
+    """Return the value of every setting, given the `values` that have been set.
 
-    What this version does not understand, because a node of a newer one has set it, counts as not set.
+    A value from a newer release that this one does not understand counts as unset.
     """
     return {name: _known(setting, values.get(name)) for name, setting in CLUSTER_SETTINGS.items()}
 
@@ -78,7 +78,7 @@ def _known(setting: Setting, value: str | None) -> str:
 
 
 def setting_named(name: str) -> Setting:
-    """The setting of this name, in whatever case. Raises ProgrammingError (42704)."""
+    """Look up a cluster setting, ignoring case. Raises ProgrammingError (42704)."""
     found = CLUSTER_SETTINGS.get(name.lower())
     if found is None:
         raise ProgrammingError(
@@ -90,9 +90,10 @@ def setting_named(name: str) -> Setting:
 
 
 def checked(values: Mapping[str, str], name: str, value: str | None) -> str:
-    """The text of a new value as it is kept. None: of the default. values: those that are set.
+    """Validate a new value (None for the default) against the current `values`, and return its normalized text.
 
-    Raises ProgrammingError: 42704 for no such setting; 22023 for what it cannot be, by itself or beside the others.
+    Raises ProgrammingError: 42704 for an unknown setting, and 22023 for a value that is invalid or conflicts with
+    another.
     """
     setting = setting_named(name)
     text = setting.default if value is None else setting.checked(value)

@@ -1,6 +1,6 @@
-"""What the stores have in common whose key space changes by commands (`commands.py`): which command each call is.
+"""This module translates `Store` writes into commands (`commands.py`), for the stores that are built on them.
 
-Leaves to others: how a command reaches the key space, and reading (`local_store.py`, `raft_store.py`).
+`local_store.py` and `raft_store.py` apply the commands and implement reads.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ Told = TypeVar("Told", bound=Outcome | Number)
 
 
 class CommandStore(Store):
-    """A store that has to say only how a command is done."""
+    """This base class implements all writes in terms of one method that applies a command."""
 
     @abstractmethod
     def _do(self, action: Action, kind: type[Told], timeout_s: float) -> Told:
-        """Have a command applied, and return its result, which is of this kind. Raises errors.Error."""
+        """Apply a command and return its result, which has the type `kind`. Raises errors.Error."""
 
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
         check_transaction(transaction)

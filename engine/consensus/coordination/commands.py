@@ -1,9 +1,9 @@
-"""What changes a key space, as bytes that can lie in a log, and the results, as bytes that can be kept for a retry.
+"""This module serializes key space commands for the log, and their results for answering retries.
 
-The form is JSON, an array with its kind first; bytes stand in it as text of the code points 0 to 255.
-Promises: what was encoded is decoded to an equal value, and encoded to the same bytes by every process.
-Leaves to others: what a command does (`keyspace.py`), and checking what a user asks for (`store.py`): whatever is in a
-log has passed that.
+The format is a JSON array that begins with the kind. Bytes are stored as strings of the code points 0 to 255. Values
+round-trip exactly, and every process encodes them to the same bytes.
+
+`keyspace.py` applies the commands, and `store.py` validates requests before they are logged.
 """
 
 from __future__ import annotations
@@ -30,40 +30,40 @@ from .store import (
 )
 
 FORMAT = 1
-"""A replica that meets a newer one stops: it cannot know what the others did with it."""
+"""A replica that meets a newer format stops, since it cannot know how other replicas applied the command."""
 
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """Do a transaction. The result is its Outcome, or Refused."""
+    """Run a transaction. The result is its `Outcome`, or `Refused`."""
 
     transaction: Transaction
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """Make a lease. The result is a Number: its own."""
+    """Create a lease. The result is a `Number` with its id."""
 
     ttl_ms: int
 
 
 @dataclass(frozen=True, slots=True)
 class KeepAlive:
-    """Have a lease live for its whole time. The result is a Number, or Refused."""
+    """Renew a lease for its full TTL. The result is a `Number`, or `Refused`."""
 
     lease: int
 
 
 @dataclass(frozen=True, slots=True)
 class Revoke:
-    """End a lease. The result is a Number: 1, or 0 if it was over."""
+    """End a lease. The result is the `Number` 1, or 0 if it had already ended."""
 
     lease: int
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Let time pass, as `keeper` measured it. See `leases.py`. The result is a Number: the clock after it, in ms."""
+    """Advance the lease clock by the time that `keeper` measured (`leases.py`). The result is the new clock in ms."""
 
     keeper: int
     number: int
@@ -72,7 +72,7 @@ class Tick:
 
 @dataclass(frozen=True, slots=True)
 class OpenSession:
-    """Make room for the results of one client's commands. The result is a Number: the session's."""
+    """Open a session that remembers the results of one client's commands. The result is a `Number` with its id."""
 
 
 Action = Commit | Grant | KeepAlive | Revoke | Tick | OpenSession
@@ -80,9 +80,9 @@ Action = Commit | Grant | KeepAlive | Revoke | Tick | OpenSession
 
 @dataclass(frozen=True, slots=True)
 class Retry:
-    """What makes a command harmless to send again. See `sessions.py`.
+    """A `Retry` identifies a command, so that retrying it is idempotent (`sessions.py`).
 
-    sequence: of the command in its session. done_below: the client has the results of all lower sequences.
+    `sequence` numbers the command in its session. The client has the results of all commands below `done_below`.
     """
 
     session: int
@@ -92,14 +92,14 @@ class Retry:
 
 @dataclass(frozen=True, slots=True)
 class Number:
-    """The result of an action that has one number to tell."""
+    """This is the result of an action that returns a single number."""
 
     value: int
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The result of an action that did nothing, since what it needs is not there. lease, session: the one missing."""
+    """This is the result of an action that had no effect because its `lease` or `session` does not exist."""
 
     lease: int = 0
     session: int = 0
@@ -109,13 +109,13 @@ Result = Outcome | Number | Refused
 
 
 def encode_command(action: Action, retry: Retry | None = None) -> bytes:
-    """A command as bytes."""
+    """Serialize a command."""
     guard = None if retry is None else [retry.session, retry.sequence, retry.done_below]
     return dump([FORMAT, guard, _action_fields(action)])
 
 
 def decode_command(data: bytes) -> tuple[Action, Retry | None]:
-    """What `encode_command` was given. Raises InternalError for anything else."""
+    """Parse the output of `encode_command`. Raises InternalError for anything else."""
     try:
         version, guard, fields = json.loads(data)
         if version != FORMAT:
@@ -129,7 +129,7 @@ def decode_command(data: bytes) -> tuple[Action, Retry | None]:
 
 
 def encode_result(result: Result) -> bytes:
-    """A result as bytes."""
+    """Serialize a command's result."""
     match result:
         case Outcome(succeeded, revision, responses):
             found = [[[entry_fields(entry) for entry in each.entries], each.deleted] for each in responses]
@@ -141,7 +141,7 @@ def encode_result(result: Result) -> bytes:
 
 
 def decode_result(data: bytes) -> Result:
-    """What `encode_result` was given."""
+    """Parse the output of `encode_result`."""
     match json.loads(data):
         case ["outcome", succeeded, revision, found]:
             responses = tuple(Response(tuple(map(entry, entries)), deleted) for entries, deleted in found)
@@ -158,7 +158,7 @@ _Told = TypeVar("_Told", bound=Outcome | Number)
 
 
 def told(result: Result, kind: type[_Told]) -> _Told:
-    """The result, which is of this kind. Raises LeaseExpiredError if the lease was missing."""
+    """Return `result`, which must have the type `kind`. Raises LeaseExpiredError if the lease was missing."""
     if isinstance(result, Refused) and result.lease:
         raise lease_is_over(result.lease)
     if not isinstance(result, kind):
@@ -167,22 +167,22 @@ def told(result: Result, kind: type[_Told]) -> _Told:
 
 
 def dump(value: object) -> bytes:
-    """JSON without spaces."""
+    """Serialize a value as compact JSON."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
 
 
 def text(data: bytes) -> str:
-    """Bytes as JSON can hold them."""
+    """Convert bytes to a string that JSON can hold."""
     return data.decode("latin-1")
 
 
 def untext(data: str) -> bytes:
-    """The bytes that `text` was given."""
+    """Convert the output of `text` back to bytes."""
     return data.encode("latin-1")
 
 
 def entry_fields(entry: KeyValue) -> list[object]:
-    """A key as JSON can hold it."""
+    """Return a key-value entry as a list of JSON values."""
     return [
         text(entry.key),
         text(entry.value),
@@ -194,7 +194,7 @@ def entry_fields(entry: KeyValue) -> list[object]:
 
 
 def entry(fields: Sequence[Any]) -> KeyValue:
-    """The key that `entry_fields` was given."""
+    """Rebuild a key-value entry from the output of `entry_fields`."""
     key, value, *numbers = fields
     return KeyValue(untext(key), untext(value), *numbers)
 

@@ -1,11 +1,8 @@
-"""The configuration of a cluster: settings by name, changed one at a time, with a version that counts the changes.
+"""This module stores a cluster's configuration: named text settings, with a version that counts the changes.
 
-The values are texts; each setting is a key, and one more key counts: every change puts it, so its `version` is that of
-the configuration, and nobody can change a setting without its being counted.
-
-Promises: what a reader gets is the configuration as it was at one version. A change that names the version it was based
-on is made only if that is still the latest.
-Leaves to others: which settings there are, and what they may be.
+Each setting is a key. Every change also writes a counter key, whose `version` is that of the configuration. A reader
+always gets the configuration as of one version. A change that names the version it is based on succeeds only if that is
+still the latest. Names and values are not validated here.
 """
 
 from __future__ import annotations
@@ -36,20 +33,20 @@ _CHANGES = PREFIX + b"changes"
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """All settings that were set. version: how many changes there have been."""
+    """This holds all settings that have been set. `version` counts the changes so far."""
 
     version: int
     settings: Mapping[str, str]
 
 
 class ClusterConfiguration:
-    """The configuration in a store."""
+    """This class reads and changes the cluster configuration in a coordination store."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Configuration:
-        """The configuration now. Raises StoreUnavailableError."""
+        """Return the current configuration. Raises StoreUnavailableError."""
         return _configuration(
             self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries
         )
@@ -57,19 +54,18 @@ class ClusterConfiguration:
     def set(
         self, name: str, value: str, *, based_on: int | None = None, timeout_s: float = TIMEOUT_S
     ) -> Configuration:
-        """Set a setting; the configuration after it.
+        """Change a setting, and return the new configuration. Raises StoreUnavailableError.
 
-        based_on: the version that the caller has seen, if the change is good for that one only; SerializationError if
-        there is another by now. Raises StoreUnavailableError.
+        If `based_on` is given and is no longer the latest version, this raises SerializationError.
         """
         return self._change(Put(_SETTING + name.encode(), value.encode()), based_on, timeout_s)
 
     def reset(self, name: str, *, based_on: int | None = None, timeout_s: float = TIMEOUT_S) -> Configuration:
-        """Unset a setting, if it is set, so that its default holds; the configuration after it. As `set`."""
+        """Reset a setting to its default, and return the new configuration. Arguments and errors are as for `set`."""
         return self._change(Delete(_SETTING + name.encode()), based_on, timeout_s)
 
     def follow(self) -> Mirror[Configuration]:
-        """The configuration, and how it changes from now on. Raises StoreUnavailableError."""
+        """Return a mirror that tracks the configuration as it changes. Raises StoreUnavailableError."""
         return Mirror(self._store, PREFIX, _configuration)
 
     def _change(self, operation: Operation, based_on: int | None, timeout_s: float) -> Configuration:

@@ -1,9 +1,8 @@
-"""A store that is elsewhere, and a copy of its keys in a file here: what a node goes by while the store is away.
+"""This module keeps a copy of an external store's keys in a local file, for use while the store is unreachable.
 
-Promises: reads that may be stale are answered from the copy, at once, also by a process that starts without the store.
-The copy is always one that the store had as a whole. A store that has lost the cluster's keys, or was set back to a
-backup of them, does not take it along: they can be put back from it.
-Leaves to others: when that is right to do, which one node must decide that knows the latest.
+Reads that may be stale are answered from the copy immediately, even by a process that starts without the store. The
+copy is always a consistent state of the store. If the store loses the cluster's keys or is restored from a backup, the
+copy is preserved and can restore them. The caller must have one up-to-date node decide when to do that.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ log = logging.getLogger("duckraft.coordination")
 
 
 class CopiedStore(Store):
-    """Closes with it the store that it copies. cluster: the id of the one whose keys are copied, and no others."""
+    """A `CopiedStore` wraps and owns a store, and copies its keys only if they belong to the cluster id `cluster`."""
 
     def __init__(self, store: Store, cluster: str, file: Path) -> None:
         self._store = store
@@ -81,15 +80,15 @@ class CopiedStore(Store):
         self._copying.close()
 
     def is_whole(self, *, timeout_s: float = TIMEOUT_S) -> bool:
-        """Whether the store has the cluster's keys, and none of them older than the copy. Raises errors.Error."""
-        copy = self._copy  # Before the store is asked: it may be renewed meanwhile.
+        """Return whether the store has the cluster's keys, none of them older than the copy. Raises errors.Error."""
+        copy = self._copy  # Read the copy first, since it may be refreshed during the request.
         entries = self._store.list(b"", timeout_s=timeout_s).entries
         return cluster_of(entries) == self._cluster and not _is_older(entries, copy)
 
     def put_back(self) -> bool:
-        """Give a store that has lost the cluster's keys, or has older ones, those of the copy; whether it had to.
+        """Restore the copy's keys to a store that has lost them or has older ones, and return whether it did so.
 
-        Keys that end with a lease are left out: whom they belong to puts them again. Raises errors.Error.
+        Leased keys are skipped, since their owners write them again. Raises errors.Error.
         """
         copy = self._copy
         entries = self._store.list(b"").entries
@@ -100,7 +99,7 @@ class CopiedStore(Store):
             # If this node fails now, another one finds that the keys are lost.
             self._store.commit(Transaction((unchanged(owner),), (Delete(b"", prefix=True),)))
         puts = [Put(entry.key, entry.value) for entry in copy if not entry.lease and entry.key != KEY]
-        # Until the first key is there, nobody relies on the others.
+        # The cluster's identity key goes last, since no node relies on the other keys until it exists.
         puts += [once_more(entry) for entry in copy if entry.key == KEY]
         for start in range(0, len(puts), OPERATIONS_MAX):
             part = tuple(puts[start : start + OPERATIONS_MAX])
@@ -123,7 +122,7 @@ class CopiedStore(Store):
 
 
 def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
-    """Whether the store was at these keys before it was at those of the copy."""
+    """Return whether `entries` are an older state of the store than `copy`."""
     entries = tuple(entries)
     if times_put_back(entries) != times_put_back(copy):
         return times_put_back(entries) < times_put_back(copy)
@@ -134,7 +133,7 @@ def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
 
 
 def _read(file: Path) -> tuple[KeyValue, ...]:
-    """What was kept; nothing if that cannot be read: it comes anew."""
+    """Read the saved copy, or return nothing if it is unreadable, since it is fetched again anyway."""
     try:
         return tuple(
             KeyValue(b64decode(key), b64decode(value), *numbers)

@@ -1,10 +1,9 @@
-"""A coordination store in etcd, version 3.4 or later, for clusters that run one already.
+"""This module implements the coordination store (`store.py`) on etcd 3.4 or later, for sites that already run it.
 
-All keys are under a namespace, so that several clusters, and other programs, can share the etcd. Times to live are
-whole seconds, and etcd has a least one of about its election timeout.
+All keys are under a namespace, so that several clusters and other programs can share one etcd. TTLs are whole seconds,
+and etcd enforces a minimum of about its election timeout.
 
-Promises: what `store.py` says.
-Leaves to others: watches (`etcd_watch.py`), HTTP and the choice of end points (`etcd_gateway.py`).
+`etcd_watch.py` implements watches, and `etcd_gateway.py` handles HTTP and the choice of endpoints.
 """
 
 from __future__ import annotations
@@ -59,10 +58,10 @@ _RESULTS = {
 
 
 class EtcdStore(Store):
-    """A store in an etcd cluster.
+    """An `EtcdStore` keeps its keys in an etcd cluster, to which it connects on first use.
 
-    end_points: `http://host:port` or `https://…`, of one or more of its members. tls: for the latter, if not the
-    system's defaults. login: if etcd asks for one. Raises ProgrammingError for other URLs; it does not connect yet.
+    `end_points` are the `http://host:port` or `https://…` URLs of its members; other URLs raise ProgrammingError. `tls`
+    overrides the system's TLS defaults, and `login` is needed if etcd requires authentication.
     """
 
     def __init__(
@@ -104,13 +103,13 @@ class EtcdStore(Store):
 
     def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
         check_ttl(ttl_s)
-        # Doing it twice does no harm: a lease that nobody knows of ends by itself.
+        # A retry is harmless, because an orphaned lease expires by itself.
         answer = self._call("lease/grant", {"TTL": math.ceil(ttl_s)}, repeatable=True, timeout_s=timeout_s)
         return Lease(int(answer["ID"]), float(answer["TTL"]))
 
     def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
         answer = self._call("lease/keepalive", {"ID": lease}, repeatable=True, timeout_s=timeout_s)
-        # For a lease that is over etcd answers without a time to live.
+        # For an expired lease, etcd answers without a TTL.
         if not int(answer["result"].get("TTL", 0)):
             raise lease_is_over(lease)
 
@@ -131,7 +130,10 @@ class EtcdStore(Store):
     def _call(
         self, path: str, body: Mapping[str, Any], *, repeatable: bool, timeout_s: float, lease: int = 0
     ) -> Any:
-        """What etcd answers. lease: the one it may not know, for the error. Raises errors of duckraft only."""
+        """Call etcd and return its response, raising only duckraft's errors.
+
+        NOT_FOUND means that `lease` has expired.
+        """
         try:
             return self._gateway.call(f"/v3/{path}", body, repeatable=repeatable, timeout_s=timeout_s)
         except RefusedError as error:

@@ -1,6 +1,6 @@
-"""What etcd's JSON gateway answers: results, refusals, and answers that go on.
+"""This module parses the responses of etcd's JSON gateway: results, errors and streams.
 
-Leaves to others: which end point is asked (`etcd_gateway.py`), what results mean (`etcd.py`, `etcd_watch.py`).
+`etcd_gateway.py` chooses the endpoint, and `etcd.py` and `etcd_watch.py` interpret the results.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from typing import Any
 from ...errors import Error, OperationalError
 
 _UNKNOWN_USER = ("authentication failed", "user name is empty")
-"""What it says to who cannot, in answers that have the code of any wrong argument."""
+"""etcd reports a failed login with these messages, under the generic code for an invalid argument."""
 
 
 class Code(IntEnum):
-    """The codes of gRPC that etcd's answers carry, those that are told apart here."""
+    """These are the gRPC status codes from etcd that need special handling."""
 
     DEADLINE_EXCEEDED = 4
     NOT_FOUND = 5
@@ -33,7 +33,7 @@ class Code(IntEnum):
 
 
 class RefusedError(Exception):
-    """What etcd answered in place of a result. It never leaves this package."""
+    """etcd has answered with an error. This exception never leaves the package."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
@@ -42,9 +42,9 @@ class RefusedError(Exception):
 
 
 class Stream:
-    """An answer that goes on. One thread iterates; any may close it.
+    """A `Stream` is a streaming response. One thread iterates over it, and any thread may close it.
 
-    url: of its end point. heard_s: when something came last.
+    `url` is its endpoint, and `heard_s` the time at which the last result arrived.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class Stream:
             # This end point is of no use for a stream while it has no leader.
             needs_leader = {"Grpc-Metadata-hasleader": "true"}
             connection.sock.settimeout(begin_s)
-            # A network that forgets connections says nothing by itself.
+            # A network can drop an idle connection silently.
             connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             self._socket = connection.sock
             connection.request("POST", path, json.dumps(body).encode(), {**needs_leader, **headers})
@@ -72,30 +72,30 @@ class Stream:
             raise
 
     def __iter__(self) -> Iterator[Any]:
-        """The results. Raises OSError or HTTPException when the stream breaks or is closed, RefusedError."""
+        """Yield the results. Raises RefusedError, or OSError or HTTPException if the stream breaks or is closed."""
         response = self._connection.getresponse()
         while line := response.readline():
             answer = parsed(line)
             if "result" not in answer:
                 raise refusal_in(answer)
             self.heard_s = time.monotonic()
-            self._socket.settimeout(None)  # Nothing may change for long.
+            self._socket.settimeout(None)  # The stream may be idle for a long time.
             yield answer["result"]
         raise http.client.IncompleteRead(b"")
 
     def close(self) -> None:
-        """Break it: the thread that reads comes back. To be called once."""
+        """Shut the stream down, which wakes the reading thread. Call this only once."""
         with suppress(OSError):  # It may be broken already.
-            # Not the method of a TLS socket, which is made for one thread.
+            # Bypass the TLS socket's own method, which is not thread-safe.
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
 
     def release(self) -> None:
-        """Let go of the connection; called by the thread that reads, after the last."""
+        """Close the connection. The reading thread calls this when it has finished."""
         self._connection.close()
 
 
 def refused(error: RefusedError) -> Error:
-    """The error for a refusal that nothing but its message is known of."""
+    """Translate an etcd error that the caller has not handled into a duckraft error."""
     if error.code in {Code.PERMISSION_DENIED, Code.UNAUTHENTICATED} or any(
         message in error.message for message in _UNKNOWN_USER
     ):
@@ -115,7 +115,7 @@ def refused(error: RefusedError) -> Error:
 
 
 def parsed(answer: bytes) -> Any:
-    """An answer, or a line of one. Raises HTTPException for what etcd does not say."""
+    """Parse a response, or one line of a stream. Raises HTTPException if it is not JSON."""
     try:
         return json.loads(answer)
     except ValueError:
@@ -123,7 +123,7 @@ def parsed(answer: bytes) -> Any:
 
 
 def refusal_in(answer: Any) -> RefusedError:
-    """The refusal that an answer without a result is. Unary calls and streams have different forms."""
+    """Return the error in a response that has no result. Unary calls and streams use different formats."""
     fields = answer.get("error", answer) if isinstance(answer, dict) else {}
     if isinstance(fields, str):
         fields = answer

@@ -1,11 +1,11 @@
-"""Calls to an etcd cluster: its JSON gateway over HTTP/1.1, at whichever of its end points answers.
+"""This module calls an etcd cluster's JSON gateway over HTTP/1.1, failing over between its endpoints.
 
-Promises: a call goes to the end point that answered last. One that cannot be reached, or says that it has no leader, is
-passed over for the next, until one answers or the time is up; sooner if there was no answer for long. A request that
-changes something is sent again only if it is certain that it had no effect; else StoreUnavailableError says that the
-outcome is unknown. Connections are kept and used again, one call at a time on each. Who has to log in does so when
-that is needed.
-Leaves to others: what the calls mean (`etcd.py`).
+A call goes to the endpoint that answered last. An endpoint that is unreachable or has no leader is skipped, until one
+answers or the call times out; after a long outage, calls give up sooner. A write is retried only if it certainly had no
+effect. Otherwise StoreUnavailableError reports that its outcome is unknown.
+
+Connections are pooled, with one call at a time on each, and authentication happens on demand. `etcd.py` builds the
+requests.
 """
 
 from __future__ import annotations
@@ -26,34 +26,34 @@ from ...lazy import dataclass
 from .etcd_answers import Code, RefusedError, Stream, parsed, refusal_in
 
 CONNECT_S = 1.0
-"""How long a connection may take to be made before the next end point is tried."""
+"""Connecting may take this long before the next endpoint is tried."""
 ANSWER_S = 1.5
-"""How long an answer may take before the next end point is asked, where it may be asked."""
+"""An idempotent request waits this long for an answer before the next endpoint is tried."""
 SILENT_S = 3.0
-"""When requests have had no answer for so long, a call asks each end point once, and not until its time is up."""
+"""After an outage this long, a call tries each endpoint only once instead of retrying until its timeout."""
 _PAUSE_S = 0.05
-"""Between rounds over all end points."""
+"""A call pauses for this long between rounds over all endpoints."""
 
 _BEFORE_PROPOSING = ("no leader", "too many requests", "raft proposal dropped", "not a primary lessor")
-"""What etcd says when a request had no effect, and may do better elsewhere or later."""
+"""These etcd messages mean that a request had no effect, and may succeed elsewhere or later."""
 _GAVE_UP = ("context deadline exceeded", "context canceled")
-"""What it says when the time was up, now and then with the code for errors of which nothing is known."""
+"""These etcd messages report a timeout, sometimes under the code for unknown errors."""
 _LOGGED_OUT = ("invalid auth token", "revision in header is old", "revision of auth store is old")
-"""What it says to who has to log in again. The request had no effect."""
+"""These etcd messages mean that the client must log in again. The request had no effect."""
 
 _NetworkError = (OSError, http.client.HTTPException)
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Who uses an etcd that asks for that."""
+    """These are the credentials for an etcd that requires authentication."""
 
     user: str
     password: str = field(repr=False)
 
 
 class _NoAnswerError(Exception):
-    """An end point could not serve a request. sent: the request may have an effect all the same."""
+    """An endpoint could not serve a request. `sent` means that the request may still take effect."""
 
     def __init__(self, reason: str, *, sent: bool) -> None:
         super().__init__(reason)
@@ -67,14 +67,14 @@ class _EndPoint:
 
 
 class Gateway:
-    """The end points of one etcd cluster."""
+    """A `Gateway` is a client for the endpoints of one etcd cluster."""
 
     def __init__(
         self, end_points: Sequence[str], tls: ssl.SSLContext | None = None, login: Login | None = None
     ) -> None:
-        """end_points: `http://host:port` or `https://…`. tls: for the latter, if not the system's defaults.
+        """Accept `http://host:port` or `https://…` endpoints, and raise ProgrammingError for other URLs.
 
-        Raises ProgrammingError for what is no such URL.
+        `tls` overrides the system's TLS defaults.
         """
         if not end_points:
             raise ProgrammingError("at least one etcd endpoint is required")
@@ -90,9 +90,9 @@ class Gateway:
         self._closed = False
 
     def call(self, path: str, body: Mapping[str, Any], *, repeatable: bool, timeout_s: float) -> Any:
-        """The JSON that etcd answers. repeatable: doing it twice does no harm.
+        """Send a request and return etcd's JSON response. `repeatable` means that the request is idempotent.
 
-        Raises StoreUnavailableError; RefusedError if etcd would refuse it anywhere.
+        Raises StoreUnavailableError, or RefusedError if every endpoint would refuse the request.
         """
         deadline = time.monotonic() + timeout_s
         reason = "timed out before the first attempt"
@@ -116,11 +116,11 @@ class Gateway:
         raise self._unavailable(reason)
 
     def answers(self, url: str) -> bool:
-        """Whether an end point does, and has a leader."""
+        """Return whether an endpoint responds and has a leader."""
         with self._lock:
             end_point = next(each for each in self._end_points if each.url == url)
         try:
-            self._ask(end_point, "/v3/kv/range", {"key": "AA=="}, ANSWER_S)  # A read that needs a quorum.
+            self._ask(end_point, "/v3/kv/range", {"key": "AA=="}, ANSWER_S)  # This read needs a quorum.
         except _NoAnswerError:
             return False
         except RefusedError:
@@ -128,9 +128,9 @@ class Gateway:
         return True
 
     def stream(self, path: str, body: Mapping[str, Any], begin_s: float) -> Stream:
-        """The lines of JSON that one end point answers, as they come. begin_s: how long the first may take.
+        """Open a stream of JSON lines from one endpoint, allowing `begin_s` for the first line.
 
-        The next stream goes to the next end point. Raises OSError or HTTPException, RefusedError.
+        The next stream uses the next endpoint. Raises OSError, HTTPException or RefusedError.
         """
         end_point = self._best()
         self._pass_over(end_point)
@@ -144,7 +144,7 @@ class Gateway:
         return Stream(end_point.url, connection, path, body, _authorization(token), begin_s)
 
     def log_out(self) -> bool:
-        """Log in anew before the next request: a stream was refused. Whether that may help."""
+        """Discard the token after a refused stream, and return whether there was one, so that a new login may help."""
         token, self._token = self._token, ""
         return bool(token)
 
@@ -165,14 +165,14 @@ class Gateway:
             return self._end_points[self._preferred]
 
     def _pass_over(self, end_point: _EndPoint) -> None:
-        """Prefer the next one, unless somebody else has done so already."""
+        """Prefer the next endpoint, unless another thread has already moved on."""
         with self._lock:
             if self._end_points[self._preferred] is end_point:
                 self._preferred = (self._preferred + 1) % len(self._end_points)
 
     def _ask(self, end_point: _EndPoint, path: str, body: Mapping[str, Any], timeout_s: float) -> Any:
-        """What an end point answers, to who has logged in if that is needed."""
-        token = self._token  # As it is now: other threads log in, too.
+        """Send a request to one endpoint, logging in if necessary, and return its response."""
+        token = self._token  # Read it once, since other threads may replace it.
         if self._login is None or token:
             try:
                 return self._attempt(end_point, path, body, timeout_s, token)
@@ -184,12 +184,12 @@ class Gateway:
         )
 
     def _log_in(self, end_point: _EndPoint, login: Login, timeout_s: float) -> str:
-        """The token of a new login."""
+        """Log in and return the new token."""
         body = {"name": login.user, "password": login.password}
         try:
             token = str(self._attempt(end_point, "/v3/auth/authenticate", body, timeout_s)["token"])
         except _NoAnswerError as error:
-            raise _NoAnswerError(str(error), sent=False) from None  # What is asked for was not.
+            raise _NoAnswerError(str(error), sent=False) from None  # The actual request was not sent.
         self._token = token
         return token
 
@@ -212,7 +212,7 @@ class Gateway:
             raise
 
     def _connect(self, end_point: _EndPoint, timeout_s: float) -> http.client.HTTPConnection:
-        """A connection that is open, as far as can be known."""
+        """Return a pooled connection that still appears open, or a new one."""
         while True:
             with self._lock:
                 connection = end_point.idle.pop() if end_point.idle else None
@@ -248,7 +248,7 @@ class Gateway:
     ) -> Any:
         try:
             connection.sock.settimeout(timeout_s)
-            # etcd gives up in time, too.
+            # Pass the timeout on, so that etcd gives up too.
             headers = {"Grpc-Timeout": f"{max(1, int(timeout_s * 1000))}m", **_authorization(token)}
             connection.request("POST", path, json.dumps(body).encode(), headers)
             response = connection.getresponse()
@@ -281,7 +281,7 @@ class Gateway:
 
 
 def check_url(url: str) -> None:
-    """Raise ProgrammingError unless etcd could be there."""
+    """Raise ProgrammingError unless `url` is a valid etcd endpoint."""
     try:
         address = urlsplit(url)
         good = address.scheme in {"http", "https"} and address.hostname and address.port
@@ -296,7 +296,7 @@ def _authorization(token: str) -> dict[str, str]:
 
 
 def _is_silent(connection: http.client.HTTPConnection) -> bool:
-    """Whether an idle connection is still open: one that has anything to say now says that it is closed."""
+    """Return whether an idle connection is still open. If it is readable, the peer has closed it."""
     waiting = select.poll()
     waiting.register(connection.sock, select.POLLIN)
     return not waiting.poll(0)

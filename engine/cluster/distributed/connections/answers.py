@@ -1,4 +1,4 @@
-"""How a group is to give rows that are the answer of the session's own statement."""
+"""This module chooses the format in which a group returns rows that go straight to the client."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from ....gateway.results.query_start import Always
 
 
 def arrow_wanted(context: Context) -> Always | None:
-    """What the client wants of the statement that runs, if that can be asked of another node; else None, for values."""
+    """Return the client's Arrow format if another node can produce it, or None to request Python values."""
     wants = context.wants_arrow
     return wants if isinstance(wants, Always) and not wants.types else None

@@ -1,4 +1,4 @@
-"""Parallel requests to several groups, each with a thread of this process that waits for it."""
+"""This module sends requests to several groups in parallel, with one thread for each."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Found = TypeVar("Found")
 
 
 def at_once(run: Callable[[Given], Found], given: Sequence[Given]) -> list[Found]:
-    """What `run` returns for each of these, all at the same time. Raises the first error when all have ended."""
+    """Call `run` on all items in parallel and return the results. The first error is raised once all calls end."""
     found: dict[int, Found] = {}
     errors: list[BaseException] = []
 

@@ -1,8 +1,9 @@
-"""A replication group's end of a large load: the INSERT runs while its rows are still arriving.
+"""This module receives a large load in a replication group, running the INSERT while rows are still arriving.
 
-Promises: at most a few batches wait in memory, and none on disk. The statement reads all rows or fails, so it never
-takes an aborted stream for a complete one. When `finish` or `abort` returns, the session is free again.
-Leaves to others: the coordinator's end (`loads.py`), the connection (`proxy/node/sessions.py`).
+At most a few batches wait in memory, and none on disk. The statement reads all rows or fails, so it never mistakes an
+aborted stream for a complete one. When `finish` or `abort` returns, the session is free again.
+
+The sender is in `loads.py`, and the connection in `proxy/node/sessions.py`.
 """
 
 from __future__ import annotations
@@ -27,11 +28,11 @@ _QUEUED_BATCHES = 4
 
 
 class LoadStream:
-    """Used by the thread that serves the connection; the statement has a thread of its own.
+    """A `LoadStream` passes rows from the connection's thread to a statement that runs in a thread of its own.
 
-    execute: runs the statement in the session of `context`. first: the rows that have already arrived.
-    Creating one waits until the statement has its locks and begins to read, or raises its errors.Error. The sender
-    therefore never fills the socket behind a lock wait, where a cancel request could not get through.
+    `execute` runs the statement in the session of `context`, and `first` holds the rows that have already arrived. The
+    constructor waits until the statement has its locks and begins to read, or raises its errors.Error. The sender
+    therefore never fills the socket during a lock wait, which would block a cancel request.
     """
 
     def __init__(
@@ -55,17 +56,17 @@ class LoadStream:
             self.finish()
 
     def put(self, batch: pa.RecordBatch) -> None:
-        """Pass rows on, waiting while the statement is behind. After a failure they are dropped."""
+        """Queue a batch, waiting while the queue is full. After a failure, batches are dropped."""
         self._batches.put(batch)
 
     def finish(self) -> int:
-        """No more rows come. Returns how many the statement has written, or raises its errors.Error."""
+        """End the stream and return the number of rows written, or raise the statement's errors.Error."""
         self._batches.done()
         self._thread.join()
         return self._count.result()
 
     def abort(self) -> None:
-        """Make the statement fail, and wait for that."""
+        """Make the statement fail, and wait until it has ended."""
         self._cut_off()
         self._thread.join()
 

@@ -1,7 +1,7 @@
-"""The coordinator's end of a write that is fed with rows: sending them to the groups that store a shard.
+"""This module sends the input rows of a write from the coordinator to the groups that store a shard.
 
-Promises: if the rows cannot all be sent, no group keeps any, and its session is ready for the next statement.
-Leaves to others: the group's end (`load_stream.py`), the transaction that the write belongs to (`remote.py`).
+If the rows cannot all be sent, no group keeps any, and its session is ready for the next statement. The receiver is in
+`load_stream.py`, and `remote.py` manages the transaction.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 STREAMED_FROM_BYTES = 1 << 20
 """A smaller load is sent ahead of its statement, which saves a round trip and a thread."""
 _PART_BYTES = 2 << 20
-"""Less than a connection lets a load be ahead (`proxy/node/sessions.py`)."""
+"""A part must be smaller than the connection's flow control window (`proxy/node/sessions.py`)."""
 
 
 def send_ahead(sessions: GroupSessions, groups: Sequence[str], batches: Iterable[pa.RecordBatch]) -> None:
@@ -43,7 +43,7 @@ def load(
     request: Execute,
     batches: Iterable[pa.RecordBatch],
 ) -> int:
-    """Run a statement on the same rows in each group; how many it has written in one. Raises errors.Error."""
+    """Run a statement on the same rows in each group, and return one group's row count. Raises errors.Error."""
     rest, sent_bytes = _parts(batches), 0
     with _receiving(sessions, groups) as receivers:
         for part in rest:

@@ -1,10 +1,10 @@
-"""The metadata group, which has the catalog and all local tables, as a participant of distributed transactions.
+"""This module treats the metadata group, with its catalog and local tables, as a transaction participant.
 
-What a transaction has there is the session's own transaction: on this node, or at the primary. Whatever else the rules
-ask of it (`transactions/distributed/steps.py`) is asked of the primary in a session beside that one, which may do
-everything.
-Leaves to others: the commit (`transactions/commit_driver.py`), queries that read both kinds of tables
-(`transactions/local_tables.py`).
+Its part of a distributed transaction is the session's own transaction, on this node or on the primary. Other protocol
+steps (`transactions/distributed/steps.py`) run on the primary in a separate session with all privileges.
+
+`transactions/commit_driver.py` handles the commit, and `transactions/local_tables.py` handles queries that read both
+local and distributed tables.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def transact_at_home(context: Context, sql: str) -> Result:
-    """Run a statement about the session's transaction as if there were no groups. Raises errors.Error."""
+    """Run a transaction control statement in the metadata group only. Raises errors.Error."""
     cluster = context.gateway.cluster
     if cluster is None:
         return transact(context, Statement(sql), None)
@@ -31,7 +31,7 @@ def transact_at_home(context: Context, sql: str) -> Result:
 
 
 def is_bound_at_primary(context: Context) -> bool:
-    """Whether the session's transaction may have changes or locks at the primary, which is another node."""
+    """Return whether the session's transaction may have writes or locks on a remote primary."""
     transaction = context.at_primary.transaction
     return transaction is not None and (
         not context.at_primary.has_only_read or transaction.isolation is Isolation.SERIALIZABLE
@@ -39,7 +39,7 @@ def is_bound_at_primary(context: Context) -> bool:
 
 
 def takes_part(context: Context) -> bool:
-    """Whether the session's transaction has changes or locks there, which must last until its outcome is known."""
+    """Return whether the transaction has writes or locks in the metadata group that must last until its outcome."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
     return transaction is not None and (
@@ -48,10 +48,10 @@ def takes_part(context: Context) -> bool:
 
 
 def is_primary(context: Context) -> bool:
-    """Whether this node makes the changes of the database, as one does that is in no cluster."""
+    """Return whether this node is the primary or a standalone database."""
     return context.gateway.cluster is None or context.gateway.cluster.is_primary
 
 
 def may_lag(context: Context) -> bool:
-    """Whether the session has agreed to read what this node has, rather than ask the primary."""
+    """Return whether the session's consistency level allows stale reads from this replica."""
     return not is_primary(context) and context.reads.consistency is not Consistency.STRONG

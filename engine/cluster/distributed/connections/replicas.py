@@ -1,13 +1,14 @@
-"""Which node of a group reads for a query that is no part of a transaction there: its primary, or another.
+"""This module chooses the node of a group that serves a query outside a transaction in that group.
 
-- A query of one group: another node, unless the session's reads are `strong`. It stays with one, its own if that keeps
-  the group.
-- A query of several: commits are held at the primaries in any case. The nodes of each group take turns at large ones.
-Where some nodes of the group are in the zone of this one, only these are chosen.
-Promises: a node that is lost or behind fails no query: the primary reads in its place. At every level but `weak` a
-session never sees less of a group than it has seen or changed there.
-Leaves to others: the moment that is seen (`transactions/consistent_snapshots.py`), how a node knows that it is up to
-date (`executor/remote/read_consistency.py` there).
+- A single-group query may use a replica unless consistency is `strong`. The session sticks to one node, which is its
+  own if that hosts the group.
+- A multi-group query pauses commits on the primaries in any case. Large ones rotate among each group's nodes.
+
+If some of the group's nodes are in this node's zone, only those are chosen. An unreachable or lagging node never fails
+a query: the primary reads instead. At every level but `weak`, a session's reads are monotonic and include its writes.
+
+`transactions/consistent_snapshots.py` takes the snapshot, and `executor/remote/read_consistency.py` lets a replica
+check that it is up to date.
 """
 
 from __future__ import annotations
@@ -34,26 +35,26 @@ if TYPE_CHECKING:
 Found = TypeVar("Found")
 
 LARGE_BYTES = 32 << 20
-"""From here on reading takes longer than bringing another node to the primary's moment does."""
+"""From this size on, the read takes longer than synchronizing a replica with the primary's snapshot."""
 _WAITS = "SELECT 1"
-"""A node waits before any query that it reads for another."""
+"""Any query will do: a replica catches up before each query that it runs for another node."""
 _ZONES_S = 5.0
-"""For so long it is taken for granted which nodes are in the zone of this one."""
+"""The list of nodes in this node's zone is cached for this long."""
 
 
 class ReadTurns:
-    """Which node of each group is next. Of one database."""
+    """This class keeps a database's round-robin position among the nodes of each group."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self._turns: dict[str, itertools.count[int]] = {}
 
     def next(self, group: str, count: int) -> int:
-        """The place of one of so many nodes."""
+        """Return the index of the group's next node, out of `count`."""
         return next(self._turns.setdefault(group, itertools.count())) % count
 
 
 class OwnZone:
-    """The nodes in the zone of this one; none if it has no zone. Of one database."""
+    """This class caches, per database, the nodes in this node's zone. There are none if it has no zone."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -61,7 +62,7 @@ class OwnZone:
         self._until_s = float("-inf")
 
     def preferred(self, nodes: Sequence[str]) -> Sequence[str]:
-        """Those of them that are in the zone; all if none is."""
+        """Return the `nodes` that are in this zone, or all of them if none is."""
         cluster = self._gateway.cluster
         if cluster is not None and time.monotonic() > self._until_s:
             zones = {node.name: node.zone for node in cluster.nodes()}
@@ -71,12 +72,12 @@ class OwnZone:
 
 
 def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
-    """The nodes that are next at a large query, by group; none where that is the primary."""
+    """Choose each group's node for a large query by round robin, omitting groups where it is the primary."""
     chosen, cluster = {}, context.gateway.cluster
     for group in groups:
         nodes = sessions.replicas(group)
         near = context.gateway.shared(OwnZone).preferred(nodes)
-        # This node has the answer to merge besides: it gets every other turn of its own.
+        # This node also merges the results, so it gets half as many turns.
         turns = [*near, *(node for node in near if cluster is None or node != cluster.node)]
         if turns and (node := turns[context.gateway.shared(ReadTurns).next(group, len(turns))]) != nodes[0]:
             chosen[group] = node
@@ -84,7 +85,7 @@ def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) 
 
 
 def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None:
-    """The node at which the session reads a group as it is there; None if that has none."""
+    """Return the nearest node from which the session can read a group, or None if the group has no nodes."""
     nodes, cluster = sorted(sessions.replicas(group)), context.gateway.cluster
     if cluster is not None and cluster.node in nodes:
         return cluster.node
@@ -96,12 +97,12 @@ def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None
 def read_alone(
     context: Context, sessions: GroupSessions, group: str, read: Callable[[GroupSessions], Found]
 ) -> Found | None:
-    """What `read` returns at a node that need not be up to date; None if the primary is to. Raises errors.Error."""
+    """Run `read` on a possibly stale replica. Return None if the primary must read instead. Raises errors.Error."""
     level = context.reads.consistency
     if level is Consistency.STRONG or (node := nearest(context, sessions, group)) is None:
         return None
     if level is not Consistency.WEAK and sessions.used_last.get(group, node) != node:
-        level = Consistency.STRONG  # Once: that includes all that the session has seen elsewhere.
+        level = Consistency.STRONG  # One strong read covers all that the session has seen elsewhere.
     there = _at(context, sessions, node, level)
     try:
         found = read(there)
@@ -116,7 +117,7 @@ def read_alone(
 
 
 def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> GroupSessions:
-    """Have other sessions read a group in the place of these, as it is at their node now. Raises errors.Error."""
+    """Take a snapshot of a group in `there`, and redirect the reads of `sessions` to it. Raises errors.Error."""
     begin = Begin(Isolation.REPEATABLE_READ.value)
     complete(there.submit(group, Execute("HOLD SNAPSHOT", hints=Hint.PLANNED), begin=begin))
     sessions.read_by[group] = there
@@ -124,19 +125,22 @@ def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> Group
 
 
 def catch_up(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
-    """Have a node show what the group's primary shows now; whether it can. Raises errors.Error."""
+    """Wait until a node has caught up with the group's primary, and return whether it could. Raises errors.Error."""
     there = _at(context, sessions, node, Consistency.STRONG)
     return _tried(sessions, group, there, lambda: there.execute(group, _WAITS).close())
 
 
 def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
-    """Have a node read a group for these sessions, as its primary shows it now; whether it can. Raises errors.Error."""
+    """Redirect a group's reads to an up-to-date snapshot on `node`, and return whether that worked.
+
+    Raises errors.Error.
+    """
     there = _at(context, sessions, node, Consistency.STRONG)
     return _tried(sessions, group, there, partial(begin_at, sessions, group, there))
 
 
 def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Callable[[], object]) -> bool:
-    """Whether a node has done what it was asked for. If not, the primary reads."""
+    """Call `ask` and return whether the replica succeeded. If it did not, reads fall back to the primary."""
     try:
         ask()
     except Error as error:
@@ -149,7 +153,7 @@ def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Calla
 
 
 def _cannot_read(error: Error) -> bool:
-    """Whether a node is lost or behind, if only since its disk is full."""
+    """Return whether an error means that a node is unreachable or lagging, possibly because its disk is full."""
     return is_loss(error) or error.sqlstate == "53100"
 
 

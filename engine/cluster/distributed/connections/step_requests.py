@@ -1,10 +1,11 @@
-"""The steps of two-phase commit and of consistent snapshots, as requests that a session sends to the groups.
+"""This module turns the steps of two-phase commit and of consistent snapshots into requests to the groups.
 
-    group_decisions    id VARCHAR PRIMARY KEY    a name by which transactions are prepared in other groups
-                       is_committed BOOLEAN      false for one that was refused
-                       decided_at TIMESTAMPTZ    by the group's clock, for whoever looks
+    group_decisions    id VARCHAR PRIMARY KEY    the name under which other groups have prepared the transaction
+                       is_committed BOOLEAN      false if the transaction was aborted
+                       decided_at TIMESTAMPTZ    by the group's clock; informational
 
-Leaves to others: the rules (`groups`), keeping what is prepared (`transactions/prepared.py` of each group).
+The protocols are in `transactions/distributed`. Each group stores its prepared transactions itself
+(`transactions/prepared.py`).
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ _BUSY_S, _AGAIN_S = 5.0, 0.002
 
 
 def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
-    """As `drive`, in this thread, for a function that blocks."""
+    """Run `drive` in this thread, with a blocking `asking` function."""
 
     def ask_here(wanted: Asked) -> Task[object]:
         yield BLOCKING
@@ -55,7 +56,7 @@ def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], 
 
 
 def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[object]]) -> Task[Answered]:
-    """Ask what these steps ask, to their end. asking: `ask`, or what adds to it. Raises errors.Error."""
+    """Run a protocol to its end, performing each step with `asking` (`ask` or a wrapper). Raises errors.Error."""
     try:
         wanted = next(steps)
         while True:
@@ -76,7 +77,7 @@ def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[obj
 
 
 def ask(sessions: GroupSessions, wanted: Ask) -> Task[object]:
-    """Return what a group answers to any step but `Hold`. Raises errors.Error."""
+    """Perform any step but `Hold` in a group, and return the group's answer. Raises errors.Error."""
     match wanted:
         case Note(group, name):
             yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
@@ -119,7 +120,7 @@ def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared
 
 
 def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
-    """None: nothing is."""
+    """Return whether the recorded decision is to commit, or None if there is no decision."""
     found = sessions.execute(
         group, "SELECT is_committed FROM group_decisions WHERE id = ?", [name]
     ).fetchall()
@@ -127,6 +128,7 @@ def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
 
 
 def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
+    """Record an abort decision unless a decision exists, and return whether the transaction has committed."""
     with with_lock_timeout(sessions) as free:
         try:
             free.execute(group, _DECISION, [name, False]).close()
@@ -144,7 +146,7 @@ def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
 
 @contextmanager
 def with_lock_timeout(sessions: GroupSessions) -> Iterator[GroupSessions]:
-    """Sessions for writing decisions, which a transaction that a user has prepared may block indefinitely."""
+    """Yield sessions with a lock timeout for writing decisions, which a user's prepared transaction could block."""
     with closing(sessions.lend()) as lent:
         lent.own_settings["lock_timeout"] = ("SET lock_timeout = '10s'", None)
         yield lent
@@ -152,7 +154,7 @@ def with_lock_timeout(sessions: GroupSessions) -> Iterator[GroupSessions]:
 
 @contextmanager
 def _beside(sessions: GroupSessions, group: str) -> Iterator[GroupSessions]:
-    """Sessions whose statement in a group is no part of a transaction that is open there."""
+    """Yield sessions that have no open transaction in `group`, borrowing them if necessary."""
     if group not in sessions.begun:
         yield sessions
         return

@@ -1,1 +1,1 @@
-"""DDL that creates, alters and drops distributed tables."""
+"""This package creates, alters and drops distributed tables."""

@@ -1,4 +1,4 @@
-"""Copies the definition that the groups have of a distributed table into the catalog."""
+"""This module copies a distributed table's definition from its groups into the catalog."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 # Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
 _OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
 _CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
-# Each listing takes 20 ms to bind, for which writers wait: so none is named twice.
+# Binding each catalog function takes 20 ms, during which writers wait, so none is called twice.
 _MADE_BY = f"""
     FROM (
         SELECT unnest([1, 3]) AS part, NULL AS name, unnest([sql, comment]) AS text FROM duckdb_tables() {_OF_TABLE}
@@ -43,9 +43,9 @@ _MADE_BY = f"""
 
 
 def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False) -> tuple[str, ...]:
-    """The statements that make a table, empty, as `GroupedTable.made_by` has them. Raises errors.Error.
+    """Fetch the DDL that recreates a table without rows, for `GroupedTable.made_by`. Raises errors.Error.
 
-    is_new: whether it can have no indexes or comments yet. Looking for them takes longer than creating the table.
+    `is_new` skips the search for indexes and comments, which takes longer than creating the table.
     """
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     found = sessions.execute(
@@ -104,7 +104,11 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
 
 
 def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str, str]]) -> None:
-    """named: names with their constraints' texts, since the empty table here may list these in another order."""
+    """Store constraint names in the catalog.
+
+    `named` pairs each name with the constraint's SQL, since the local empty table may list the constraints in another
+    order.
+    """
     by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
     constraints = constraints_of(gateway.instance, table)
     names = some_names(next(by_text.get(one.text, iter(())), "") for one in constraints)

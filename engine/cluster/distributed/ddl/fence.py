@@ -1,8 +1,8 @@
-"""Keeps writers away from distributed tables while their constraints or triggers change.
+"""This module fences off the writers of distributed tables while their constraints or triggers change.
 
-Only the metadata group's catalog has these, yet any node may write, by a catalog that lags. So such DDL is a
-transaction that locks the tables in their groups. It gives the tables a new version, then each group's catalog.
-Promises: a write has committed before the DDL reads rows, or is refused by its group and planned again
+Only the metadata group's catalog stores these objects, yet any node may write using a stale copy of it. So such DDL is
+a transaction that locks the tables in their groups, and bumps the version of the tables and then of each group's
+catalog. A write either commits before the DDL reads rows, or is rejected by its group and replanned
 (`executor/remote/stale_plans.py`).
 """
 
@@ -36,10 +36,10 @@ _CLOSE, _OPEN = f'CREATE TYPE "{TABLE_FENCE}" AS INTEGER', f'DROP TYPE "{TABLE_F
 
 
 def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
-    """The distributed tables to whose writes DDL may add a rule, or whose keys it may change."""
+    """Return the distributed tables to which DDL may add a constraint or trigger, or whose keys it may change."""
     catalog, kind, text = context.gateway.catalog, statement.kind, statement.text
     if statement.object_kind == "TRIGGER":
-        # An outdated trigger only sends a write to the primary, which knows better.
+        # A dropped trigger in a stale catalog only sends a write to the primary, whose catalog is current.
         parts = None if kind is StatementKind.DROP else statement.trigger_head
         return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
     words = statement.keywords
@@ -59,7 +59,7 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
 
 
 def _adds_unique(table: Table, statement: Statement) -> bool:
-    """Whether it adds a unique key that no group could enforce alone."""
+    """Return whether a statement adds a unique key that no group could enforce alone."""
     if statement.kind is not StatementKind.CREATE_INDEX:
         item = statement.alteration.item
         return bool(item) and any(is_global(table, clause) for clause in unique_keys_in(item))
@@ -69,7 +69,10 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
 
 @contextmanager
 def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable]) -> Iterator[None]:
-    """Around DDL for which `fenced_tables` gave these, in a transaction block if there are any. Raises errors.Error."""
+    """Fence `tables` (from `fenced_tables`) during DDL.
+
+    If there are any, a transaction block must be open. Raises errors.Error.
+    """
     gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
     if not tables:
         yield
@@ -90,7 +93,8 @@ def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable
         return names
 
     scope = transactions.definitions.lock(transactions.open(), find_scope, lock_in_groups)
-    tables, groups = current(), lock_in_groups(scope)  # A table may have moved before this was the only DDL.
+    # A table may have moved before the DDL lock was acquired.
+    tables, groups = current(), lock_in_groups(scope)
     for group in groups:
         sessions.execute(group, _CLOSE).close()
     with changing_definitions(context, Statement(_CLOSE)):

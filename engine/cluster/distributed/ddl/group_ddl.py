@@ -1,4 +1,4 @@
-"""The groups' part in DDL on existing distributed tables, which `commands/ddl` validates and runs."""
+"""This module applies DDL on existing distributed tables in their groups, on behalf of `commands/ddl`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _ALTERS = frozenset({StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementK
 
 
 def affected_tables(context: Context, statement: Statement) -> list[GroupedTable]:
-    """The existing distributed tables that DDL other than CREATE TABLE may alter or drop."""
+    """Return the existing distributed tables that DDL other than CREATE TABLE may alter or drop."""
     gateway, catalog, kind = context.gateway, context.gateway.catalog, statement.object_kind
     name = statement.target or ("",)
     if kind == "TRIGGER" or statement.is_temporary or gateway.is_elsewhere(name):
@@ -50,14 +50,17 @@ def affected_tables(context: Context, statement: Statement) -> list[GroupedTable
 
 
 def _is_about_macro(statement: Statement) -> bool:
-    """Whether it creates or drops a scalar macro."""
+    """Return whether a statement creates or drops a scalar macro."""
     if statement.kind is StatementKind.CREATE_DEFINITION:
         return statement.definition_kind == "MACRO"
     return statement.kind is StatementKind.DROP and statement.object_kind in ("MACRO", "FUNCTION")
 
 
 class DistributedDdl:
-    """Implements `context.GroupDdl`. tables: the statement's `affected_tables`. is_fenced: as in `fence.py`."""
+    """This class implements `context.GroupDdl` for a statement's `affected_tables`.
+
+    `is_fenced` says whether writers have been fenced off (`fence.py`).
+    """
 
     def __init__(
         self, context: Context, statement: Statement, tables: Sequence[GroupedTable], *, is_fenced: bool
@@ -96,7 +99,10 @@ class DistributedDdl:
         )
 
     def _current_tables(self) -> list[GroupedTable]:
-        """The affected tables, with no change pending. Raises MovedError if other DDL has come first and matters."""
+        """Finish pending changes and return the affected tables.
+
+        Raises MovedError if concurrent DDL has changed which groups or fences the statement needs.
+        """
         schema_changes.finish_all(self._gateway, self._sessions)
         tables = affected_tables(self._context, self._statement)
         lacks_fence = not self._is_fenced and fenced_tables(self._context, self._statement)

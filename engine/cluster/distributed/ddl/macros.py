@@ -1,9 +1,9 @@
-"""Copies to the groups the macros that their tables call in defaults, constraints, generated columns and indexes.
+"""This module copies to the groups the macros used in their defaults, constraints, generated columns and indexes.
 
 A group gets a macro before the first DDL that calls it. When such a macro is replaced or dropped, each of its tables
 has a pending change until its groups agree with the catalog. A copy that no table calls any more is never used, since
-coordinators expand the macros in other statements. It could shadow a built-in function once its macro is gone, so
-such a macro is dropped in all groups that have tables, and the others drop it before they get a table.
+coordinators expand the macros in other statements. It could shadow a built-in function once its macro is gone, so such
+a macro is dropped in all groups that have tables, and the remaining groups drop it before they get a table.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
 
 
 def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
-    """The distributed tables that call a function of this name, directly or through macros."""
+    """Return the distributed tables that call the function `name`, directly or through macros."""
 
     def calls_it(one: GroupedTable) -> bool:
         names = _calls(*one.made_by)
@@ -78,21 +78,21 @@ def check_macro(name: str, sql: str) -> None:
 
 
 def macro_change(schema: str, name: str) -> GroupedChange:
-    """The pending change that replaces a macro with the catalog's, or drops it if the catalog has none."""
+    """Return a pending change that replaces a macro with the catalog's, or drops it if the catalog has none."""
     return GroupedChange(f"{_DROP} {quote_identifier(schema)}.{quote_identifier(name)}")
 
 
 def is_macro_change(change: GroupedChange) -> bool:
-    """Whether `macro_change` has returned it."""
+    """Return whether `change` was created by `macro_change`."""
     return change.sql.startswith(_DROP)
 
 
 def update_macro(
     gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange
 ) -> Error | None:
-    """Apply a `macro_change` in the groups of a table. It can be repeated. Raises errors.Error.
+    """Apply a `macro_change` in the groups of a table. This is idempotent. Raises errors.Error.
 
-    A group drops the indexes that it cannot rebuild. Then the others drop them too, and its error is returned.
+    A group drops the indexes that it cannot rebuild. The other groups then drop them too, and its error is returned.
     """
     schema, name = map(str.lower, name_of_target(change.sql) or ())
     groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
@@ -127,7 +127,7 @@ def _create(gateway: Gateway, sessions: GroupSessions, group: str, macro: Defini
 
 
 def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
-    """The macros of these folded names, each after those that it calls."""
+    """Return the macros with these case-folded names, each after the macros that it calls."""
     seen: set[Definition] = set()
 
     def visit(called: set[str]) -> Iterator[Definition]:
@@ -141,6 +141,6 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
 
 
 def _calls(*texts: str) -> set[str]:
-    """The folded names of the functions that these statements call."""
+    """Return the case-folded names of the functions that these statements call."""
     used = (one for text in texts for one in references_in(text).names)
     return {one.name[-1].lower() for one in used if one.sort is Sort.FUNCTION}

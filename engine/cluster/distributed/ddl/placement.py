@@ -1,9 +1,11 @@
-"""Which groups are the shards of a new table: those that its CREATE TABLE names, those of the nodes that it names,
-those of the table that it is co-located with, or all, where the cluster keeps a shard on some of its nodes only.
+"""This module chooses the replication groups that store a new table.
 
-Promises: each named node keeps a part of the table. Where one belongs to no group, groups are made that have it. A
-table with fewer shards than there are groups goes to those that hold least and are least busy.
-Leaves to others: groups that are made before anybody needs them (`duckraft.proxy.node.groups.upkeep`).
+They are the groups named in CREATE TABLE, the groups of the named nodes, or those of the co-located table. The default
+is all groups if the cluster replicates a shard to only some of its nodes. Each named node stores a part of the table:
+if it belongs to no group, one is created for it. A table with fewer shards than there are groups goes to the least
+loaded groups.
+
+`duckraft.proxy.node.groups.upkeep` creates groups in advance.
 """
 
 from __future__ import annotations
@@ -31,18 +33,18 @@ if TYPE_CHECKING:
     from ....sharding import Strategy
 
 _REPLICAS = 3
-"""Of groups that somebody needs, while the cluster has no number of its own."""
+"""Groups created on demand have this many replicas, unless the cluster configures a number."""
 _BURDEN = """
     SELECT (SELECT coalesce(system.main.sum(bytes), 0)::DOUBLE FROM duckraft.shards),
         (SELECT coalesce(system.main.sum(total_ms), 0) FROM duckraft.statements_window WHERE "window" = 'minute')
 """
 _ASK_S = 3.0
 _LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
-"""Shares are of this much at least: what nearly empty groups hold, and idle ones do, tells nothing."""
+"""Shares are computed from at least these totals, so that noise in nearly empty or idle groups is ignored."""
 
 
 def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
-    """Those that are the table's shards; none for a table of this database. Raises errors.Error."""
+    """Return the groups that will store a new table, or none if it is local. Raises errors.Error."""
     clause = made.clause
     places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
     if places > 1:
@@ -66,20 +68,20 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     chosen = least_burdened(context.gateway, names)[:shards]
     return tuple(
         name for name in names if name in chosen
-    )  # In one order, which puts equal keys in one group.
+    )  # A fixed order puts equal keys in the same group.
 
 
 def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
-    """Those that an ON clause means. Raises errors.Error."""
+    """Return the groups that an ON clause selects. Raises errors.Error."""
     if clause.on_all_nodes:
         return ()
     return _known(context, clause) if clause.groups else _of_nodes(context, clause)
 
 
 def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[GroupedTable]) -> tuple[str, ...]:
-    """The group of each part of a strategy: as the first of others has them that could be co-located, or else in turn.
+    """Assign each part of a strategy to a group, like the first compatible table in `others`, or by round robin.
 
-    others: none where an ON clause has named the groups, whose order says which gets which part.
+    `others` is empty if an ON clause has named the groups, because their order then determines the assignment.
     """
     for one in others:
         if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
@@ -90,7 +92,7 @@ def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[Grouped
 def _beside(
     context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
 ) -> tuple[str, ...]:
-    """The groups of the table of this name, which must be those of the clause if that `is_placed`."""
+    """Return the groups of the table `name`. If `is_placed`, they must match the ON clause."""
     other = context.gateway.find_grouped(name)
     theirs = () if other is None else tuple(groups_of(other))
     is_there = other is not None or context.gateway.find_table(name) is not None
@@ -106,9 +108,9 @@ def _beside(
 
 
 def least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
-    """The groups by their share of all bytes and of all work of the last minute, then by how many tables they have.
+    """Sort groups by their share of all bytes plus the last minute's work, then by their number of tables.
 
-    Those that do not tell come last.
+    Groups that do not answer come last.
     """
     told = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _BURDEN, _ASK_S).items()}
     all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in told.values()))
@@ -118,7 +120,7 @@ def least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
 
 
 def _shards(clause: ShardClause) -> int | None:
-    """How many shards the clause lists; None if it can have as many as there are groups."""
+    """Return the number of shards that a clause specifies, or None if it can have one for each group."""
     if clause.kind == "range":
         return len(clause.bounds) + clause.has_maxvalue
     if clause.kind == "directory":
@@ -127,7 +129,7 @@ def _shards(clause: ShardClause) -> int | None:
 
 
 def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
-    """The named groups, as they were spelled when they were made."""
+    """Return the groups named in a clause, spelled as they were created."""
     known = () if context.gateway.groups is None else context.gateway.groups.names()
     spelled = {name.lower(): name for name in known}
     for group in clause.groups:
@@ -144,7 +146,7 @@ def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
 
 
 def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
-    """The groups of the named nodes; none if all nodes keep everything."""
+    """Return the groups of the named nodes, creating any that are missing, or none if every node stores everything."""
     cluster = cluster_of(context.gateway)
     known = {node.name: node.zone for node in cluster.nodes()}
     for node in clause.nodes:
@@ -169,7 +171,7 @@ def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
 
 
 def _group_of(node: str, groups: Sequence[GroupState]) -> str:
-    """The group of a node: the one whose primary it should be, or else the first that has it."""
+    """Return the group whose preferred primary is `node`, or else the group that lists it earliest."""
     return min(
         (group for group in groups if node in group.nodes), key=lambda group: group.nodes.index(node)
     ).name

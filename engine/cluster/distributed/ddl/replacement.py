@@ -1,10 +1,9 @@
-"""A distributed table replaces another one.
+"""This module swaps in a distributed table that replaces another one.
 
-The groups have made and filled it under a name of its own (`aside_name`). Then the catalog names it in the place of the
-old one, with a change that is still to be made: from there on it is decided. Each group drops the old table and renames
-the new one. After a crash it is finished like any pending change (`schema_changes.py`).
-Promises: statements wait until all groups have the new table by its name.
-Leaves to others: making and filling it (`tables.py`).
+`tables.py` has created and filled the new table under a temporary name (`aside_name`). The replacement is decided when
+the catalog lists the new table instead of the old one, with a pending change. Each group then drops the old table and
+renames the new one, and statements wait until all groups have done so. After a crash, the swap is finished like any
+pending change (`schema_changes.py`).
 """
 
 from __future__ import annotations
@@ -24,13 +23,13 @@ if TYPE_CHECKING:
 
 
 def renaming(table: Table) -> GroupedChange:
-    """The change that gives a replacement its name."""
+    """Return the pending change that gives a replacement table its final name."""
     aside = ".".join(map(quote_identifier, (table.schema, aside_name(table))))
     return GroupedChange(f"ALTER TABLE {aside} RENAME TO {quote_identifier(table.name)}")
 
 
 def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> None:
-    """Have all groups that have not yet make that change. The caller holds the write lock. Raises errors.Error."""
+    """Swap in the new table in the remaining groups. The caller holds the write lock. Raises errors.Error."""
     table = one.table
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     sessions.planned.forget()  # The statement may have read the table that it replaces.

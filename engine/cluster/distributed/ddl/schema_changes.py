@@ -43,16 +43,16 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 _WAIT_S = 10.0
-"""How long a statement waits for a change that others make."""
+"""A statement waits at most this long for another session's schema change."""
 _LOCKED_WAIT_S = 1.0
-"""The same in a transaction that has locks in a group, for which the change may be waiting in turn."""
+"""The wait is shorter for a transaction with locks in a group, because the schema change may be waiting for it."""
 _FAILOVER_S = 10.0
-"""How long a change follows a group to its next primary."""
+"""A schema change is retried for this long while a group fails over."""
 _STEP_S = 0.02
 
 
 def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str) -> None:
-    """Steps 2 to 4. The caller holds the write lock. Raises errors.Error."""
+    """Run steps 2 to 4 of a schema change. The caller holds the write lock. Raises errors.Error."""
     pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
     record(gateway, [pending])
     crashpoints.reach("ddl-recorded")
@@ -71,7 +71,7 @@ def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
 
 
 def needs_transaction(table: Table, sql: str) -> bool:
-    """Whether an ALTER TABLE changes a type or a constraint. No statement would undo that exactly."""
+    """Return whether an ALTER TABLE changes a type or a constraint, which no statement could undo exactly."""
     alteration = parse_alter(as_duckdb(sql)[0])
     if alteration.action is Action.SET_TYPE:
         return not keeps_type(table, alteration)
@@ -79,7 +79,7 @@ def needs_transaction(table: Table, sql: str) -> bool:
 
 
 def _inverse(table: Table, sql: str) -> str:
-    """The statement that undoes DDL; empty if rows cannot violate that, or if it `needs_transaction`."""
+    """Return the statement that undoes DDL, or "" if rows cannot violate the DDL or it `needs_transaction`."""
     if Statement(sql).kind is StatementKind.CREATE_INDEX:
         name = quote_identifier(object_name(sql, "INDEX")[-1])
         return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
@@ -93,10 +93,10 @@ def _inverse(table: Table, sql: str) -> str:
 
 
 def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
-    """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
+    """Wait until `tables` have no pending changes and this node's views are current, and return their new versions.
 
-    A change waits for the transactions that have written to its groups. These go on by the old definition if the
-    change is compatible with it. Raises OperationalError if the wait takes too long.
+    A schema change waits for the transactions that have written to its groups. These continue with the old schema if
+    the change is compatible with it. Raises OperationalError on a timeout.
     """
     gateway, sessions = context.gateway, context.group_sessions
     has_locks = sessions is not None and bool(sessions.changed)
@@ -120,7 +120,7 @@ def _unsettled(gateway: Gateway, tables: list[GroupedTable], *, has_locks: bool)
 
 
 def _is_compatible(change: GroupedChange) -> bool:
-    """Whether statements for the old definition keep their meaning: it adds a column, or is about no column."""
+    """Return whether a change keeps the meaning of existing statements: it adds a column, or affects none."""
     statement = Statement(change.sql)
     if statement.kind is StatementKind.ALTER:
         alteration = statement.alteration
@@ -132,12 +132,12 @@ def _is_compatible(change: GroupedChange) -> bool:
 
 
 def finish(context: Context) -> None:
-    """Finish what somebody has begun and left, if this node may change definitions. Raises errors.Error."""
+    """Finish any interrupted schema changes, if this node is the primary. Raises errors.Error."""
     gateway = context.gateway
     if gateway.cluster is not None and not gateway.cluster.is_primary:
         return
     if gateway.catalog.uncommitted is not None:
-        return  # Its transaction may be one that waits for the caller to end it.
+        return  # The transaction with that DDL may be waiting for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
         # No table is locked here: the groups wait for their users, and new statements wait in `settled`.
         with context.connections.transactions.defining(DdlScope), gateway.write_lock:
@@ -145,7 +145,7 @@ def finish(context: Context) -> None:
 
 
 def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
-    """As `finish`, for a caller that holds the write lock."""
+    """Finish any interrupted schema changes. The caller holds the write lock."""
     if gateway.catalog.strays:
         sweep(gateway, sessions)
     for key in list(gateway.catalog.grouped):
@@ -153,7 +153,10 @@ def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
 
 
 def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> Error | None:
-    """Continue at step 3. Returns a group's refusal, after undoing the change. is_new: no group has it yet."""
+    """Continue a pending change at step 3.
+
+    If a group refuses, undo the change and return its error. `is_new` means that no group has applied it yet.
+    """
     change = one.change
     if change is None:
         return None
@@ -179,7 +182,7 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
 
 
 def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, is_new: bool) -> None:
-    """Have a group run a change once, at its next primary if this one is lost. Raises errors.Error."""
+    """Apply a schema change exactly once in a group, retrying after a failover. Raises errors.Error."""
     retry = None
     while True:
         try:
@@ -210,7 +213,7 @@ def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: 
 
 
 def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
-    """Whether a group's definition of a table differs from the catalog's. A COMMENT can simply be repeated."""
+    """Return whether a group's table definition differs from the catalog's, ignoring idempotent COMMENTs."""
     there, here = (
         {_comparable(sql) for sql in statements if not sql.startswith("COMMENT")}
         for statements in (made_by(sessions, group, one.table), one.made_by)
@@ -230,7 +233,7 @@ def _comparable(sql: str) -> tuple[str, ...]:
 
 
 def _is_lost(error: Error) -> bool:
-    """Whether a group has not answered, rather than refused."""
+    """Return whether an error means that a group did not answer, as opposed to refusing."""
     return not error.outcome_known or error.sqlstate.startswith("08") or error.sqlstate.startswith("57P")
 
 

@@ -1,13 +1,13 @@
-"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2): a table whose shards are groups.
+"""This module creates distributed tables: CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2).
 
-Each group gets a table of that name, sharded there by the same key over the shards of the group.
-What a group may have while the catalog does not name it is noted before it is made, and before it is dropped
-(`Catalog.strays`). Where that is left, since somebody died in between, `sweep` drops it. So the rows of a query need
-no transaction: each group commits its own, in a table that nobody sees.
-Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
-stays as it is.
-Leaves to others: which groups those are (`placement.py`), columns, keys and the strategy (`commands/ddl/tables.py`), a
-query that reads distributed tables (`queries/query_sinks.py`), taking the name of one (`replacement.py`).
+Each group gets a table of the same name, sharded by the same key over the group's own shards. The catalog lists the
+table only when all its groups have it, with its rows. Until then, a table that it replaces is unchanged.
+
+A group's table is recorded in `Catalog.strays` before it is created or dropped, so that `sweep` can drop it after a
+crash. CREATE TABLE AS therefore needs no transaction: each group commits its own rows into a still invisible table.
+
+Other modules choose the groups (`placement.py`), define columns, keys and the strategy (`commands/ddl/tables.py`), run
+a distributed source query (`queries/query_sinks.py`) and swap in a replacement (`replacement.py`).
 """
 
 from __future__ import annotations
@@ -57,12 +57,14 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 PARTS = 64
-"""Of all hashes, each group gets so many parts that lie between those of others. With one part, all its rows would have
-hashes that its own sharding puts on one shard."""
+"""Each group gets this many interleaved hash ranges.
+
+With a single range, the group's own sharding would put all its rows on one shard.
+"""
 
 
 def create(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
+    """Run CREATE TABLE, local or distributed, in a database that has groups. Raises errors.Error."""
     sql, gateway = statement.text, context.gateway
     with numbered_from(sql):
         text, declared = as_duckdb(statement.numbered.text)
@@ -119,7 +121,7 @@ def _check(made: CreateTable, groups: Sequence[str]) -> None:
 
 
 def _create(context: Context, creation: Creation, table: Table, groups: tuple[str, ...]) -> int | None:
-    """Create the table, and fill it if there is a query: the number of rows then."""
+    """Create and fill a distributed table. Return the number of rows, or None if there is no query."""
     gateway, made, strategy = context.gateway, creation.create, table.strategy
     if strategy.kind != "reference" and strategy.shard_count < len(groups):
         raise ProgrammingError(
@@ -149,7 +151,7 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
 def _build(
     context: Context, one: GroupedTable, definition: str, made: CreateTable, parameters: Parameters
 ) -> int | None:
-    """Have the groups make and fill a table, then the catalog name it. definition: what follows its name there."""
+    """Create and fill a table in the groups, then publish it. `definition` is the DDL after the table's name."""
     gateway, sessions, table = context.gateway, sessions_of(context), one.table
     replaces = table.key in gateway.catalog.grouped
     there = replace(table, name=aside_name(table)) if replaces else table
@@ -188,7 +190,7 @@ def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str)
 
 
 def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Parameters) -> int | None:
-    """Deal the rows of the query out; how many. None if there is no query."""
+    """Distribute the query's rows to the groups and return their number, or None if there is no query."""
     if made.query is None:
         return None
     if not made.with_data:
@@ -205,12 +207,12 @@ def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Pa
     with at_position(None):
         done = load(connections, participant_of(context.gateway, connections, table), job)
     if context.gateway.sequences.may_draw(made.query):
-        context.gateway.sequences.settle()  # Before the values are out.
+        context.gateway.sequences.settle()  # Make the values durable before they are visible.
     return done.count
 
 
 def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: set[Stray]) -> None:
-    """Have the catalog name a table that its groups have as `made`, in the place of any other of that name."""
+    """Add a table to the catalog, replacing any other of its name, and remove `made` from the strays."""
     catalog, table = gateway.catalog, one.table
     here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
     if here is not None:
@@ -234,7 +236,7 @@ def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: se
 
 
 def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
-    """Have groups drop what the catalog does not name. What cannot be reached does so another time."""
+    """Drop the groups' stray tables. Unreachable groups are left for a later sweep."""
     sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
     for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
@@ -257,7 +259,7 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
 
 
 def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
-    """The clause that divides the rows into parts for these groups."""
+    """Return the clause that divides the rows into parts for `groups`."""
     if clause.kind in ("range", "directory", "reference") or clause.colocate_with is not None:
         return replace(clause, groups=groups, shards=None)
     is_hashed = clause.kind in ("hash", "consistent hash") or (clause.kind is None and shape.primary_key)
@@ -265,7 +267,7 @@ def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> Sha
 
 
 def _within(strategy: Strategy, shards: int | None) -> str:
-    """How a group shards its part. shards: so many; None for the default."""
+    """Return the clause by which a group shards its part of a table. If `shards` is None, it uses the default."""
     count = "" if shards is None else f" SHARDS {shards}"
     if strategy.kind == "reference":
         return "REFERENCE"

@@ -1,8 +1,8 @@
-"""DDL on a distributed table as a part of the session's transaction.
+"""This module makes DDL on a distributed table part of the session's transaction.
 
-The transaction is open in the groups that have the table. Each of them undoes its part as any database does
-(`commands/ddl/transactional/`), and so does the home database with the catalog; the commit over groups makes them
-agree. DDL runs at the primary, which coordinates the transaction from then on (`handover.py`).
+The transaction is open in the table's groups. Each of them can roll back its part like any database
+(`commands/ddl/transactional/`), as can the metadata group with the catalog, and two-phase commit makes them agree. DDL
+runs on the primary, which coordinates the transaction from then on (`handover.py`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from ..transactions.consistent_snapshots import enter
 
 @contextmanager
 def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
-    """While a statement changes definitions in these groups, with the write lock. Raises errors.Error."""
+    """Enlist `groups` and hold the write lock while DDL runs in them. Raises errors.Error."""
     names = sorted(set(groups))
     take_part(context, names)
     wait = partial(wait_in_groups, context, names) if names else None
@@ -34,7 +34,7 @@ def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -
 
 
 def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
-    """Wait for the transactions that use the tables of DDL in these groups, while nothing is decided yet."""
+    """Wait for the transactions in `groups` that use the tables in `scope`, before the DDL is decided."""
     sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
     tables = [one for key, one in sorted(grouped.items()) if scope.is_global or key in scope.changed]
     for group in groups:
@@ -51,13 +51,14 @@ def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> 
 
 
 def take_part(context: Context, groups: Iterable[str]) -> None:
-    """Have what is sent to these groups be a part of the open transaction, if there is one. Raises errors.Error."""
+    """Enlist `groups` as writers in the open transaction block, if there is one. Raises errors.Error."""
     transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
     if transaction is None:
         return
     transaction.check_may_write("DDL")
     for group in sorted(set(groups)):
         if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
-            sessions.execute(group, DECISIONS).close()  # Others ask it, also when this one is undone.
+            # Other sessions need this table even after a rollback.
+            sessions.execute(group, DECISIONS).close()
         enter(context, sessions, transaction, group)
         sessions.changed.add(group)

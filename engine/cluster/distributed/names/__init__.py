@@ -1,1 +1,1 @@
-"""Name resolution for statements on distributed tables."""
+"""This package resolves names in statements on distributed tables."""

@@ -1,4 +1,4 @@
-"""The distributed tables that a statement names."""
+"""This module finds the distributed tables that a statement refers to."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
 def named(context: Context, statement: Statement) -> list[GroupedTable]:
-    """The distributed tables that a statement reads, changes or defines, the one that it is about first."""
+    """Return the distributed tables that a statement reads, writes or alters, with its target first."""
     if statement.kind in EXPLAINS:
         return named(context, statement.explained)
     grouped = context.gateway.catalog.grouped
@@ -65,13 +65,13 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
 
 
 def target_of(context: Context, statement: Statement) -> GroupedTable | None:
-    """The table over groups that a statement changes or defines, if it is about one."""
+    """Return the target of a write or DDL statement, if it is a distributed table."""
     name = statement.target
     return None if name is None else find(context, name)
 
 
 def read_by_query(context: Context, query: str) -> list[GroupedTable]:
-    """Those that a query reads, also by way of views, macros and `query()`."""
+    """Return the distributed tables that a query reads, also through views, macros and `query()`."""
     catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
     if not has_own and not reached(query, catalog, (one.table for one in catalog.grouped.values())):
         return []
@@ -80,7 +80,7 @@ def read_by_query(context: Context, query: str) -> list[GroupedTable]:
 
 
 def scans_in(context: Context, text: str) -> list[tuple[GroupedTable, bool]]:
-    """The table of each scan in a text, and whether it reads `numbered_view`. A computed name may mean any table."""
+    """Return each scan's distributed table and whether it uses `numbered_view`. A computed name matches any table."""
     used = references_in(text)
     names = [one.name for one in used.names if one.sort is Sort.RELATION]
     scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]
@@ -88,12 +88,13 @@ def scans_in(context: Context, text: str) -> list[tuple[GroupedTable, bool]]:
 
 
 def texts_reached(context: Context, query: str, *, expands: bool = False) -> Iterator[str]:
-    """A query, and the texts of the views, macros and `query()` calls that it uses, directly or not.
+    """Yield a query and the SQL of the views, macros and `query()` calls that it uses, transitively.
 
-    expands: a call of a macro gives a query with its arguments in place, if it can, rather than the CREATE MACRO.
+    With `expands`, a macro call yields a query with its arguments substituted, if possible, instead of the CREATE
+    MACRO.
     """
     texts = [query]
-    for text in texts:  # It grows.
+    for text in texts:  # The list grows during the loop.
         yield text
         used = references_in(text)
         more = [lexeme.string or "" for lexeme in used.queries]
@@ -107,7 +108,7 @@ def texts_reached(context: Context, query: str, *, expands: bool = False) -> Ite
 
 
 def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
-    """The queries of the views that a name may mean."""
+    """Return the queries of the views that a name may refer to."""
     catalog, last = context.gateway.catalog, name[-1].lower()
     own = context.connections.transactions.definitions.temporary_texts.get(last)
     views = (one for one in catalog.definitions if one.kind == "VIEW" and one.name.lower() == last)
@@ -116,7 +117,7 @@ def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
 
 
 def _macros(context: Context, name: str) -> list[str]:
-    """The definitions of the macros that a name may mean. Temporary tables hide nothing from a permanent one."""
+    """Return the SQL of the macros that a name may refer to. Temporary tables shadow nothing in a permanent macro."""
     own = context.connections.transactions.definitions.temporary_texts.get(name)
     found = [
         qualified(one.sql, lambda table: "main" if folded(table) in context.temporaries else "")
@@ -127,7 +128,7 @@ def _macros(context: Context, name: str) -> list[str]:
 
 
 def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
-    """The table over groups of this name, if there is one and nothing of the session hides it."""
+    """Return the distributed table `name`, or None if there is none or a temporary object shadows it."""
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
     if name[-1].startswith(ROWS_PREFIX):  # `numbered_view`
@@ -136,12 +137,15 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
 
 
 def calls_sequence(sql: str) -> bool:
-    """Whether a text calls `nextval` or its like. Groups have no sequences."""
+    """Return whether `sql` calls a sequence function such as `nextval`. Groups have no sequences."""
     return draws(sql) and any(one.sort is Sort.SEQUENCE for one in references_in(sql).names)
 
 
 def called_macro(context: Context, sql: str) -> str | None:
-    """The name of a user's macro that a text calls. Groups do not have it, or have a built-in function of that name."""
+    """Return the name of a user-defined macro that `sql` calls, or None.
+
+    Groups lack the macro, or have a built-in function of that name.
+    """
     if not context.has_own_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
@@ -150,10 +154,11 @@ def called_macro(context: Context, sql: str) -> str | None:
 
 
 def _query_in(context: Context, statement: Statement) -> str:
-    """What of a statement may name tables whose rows it reads."""
+    """Return the part of a statement that may read rows from tables."""
     match statement.kind:
         case StatementKind.QUERY:
-            return listing_sql(context.gateway, statement.text) or statement.text  # Definitions are here.
+            # The schema is available locally.
+            return listing_sql(context.gateway, statement.text) or statement.text
         case StatementKind.ROW_LOCKS:
             return without_row_locks(statement.text)
         case StatementKind.COPY_TO:

@@ -1,6 +1,6 @@
-"""What a statement lacks when a group cannot be reached: its error tells the tables and shards, besides the group.
+"""This module adds the affected tables and shards to the error about an unreachable group.
 
-Leaves to others: noticing it, and naming the group (`gateway/services/groups.py`).
+`gateway/services/groups.py` detects the failure and names the group.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from .named_tables import named
 
 
 def tell_missing(context: Context, statement: Statement, error: Error) -> None:
-    """Add to an error what the group that it is about, if any, has of the statement's tables."""
-    with suppress(Error):  # The error that there is says more than this one.
+    """If an error names a group, add the statement's shards in that group to its detail."""
+    with suppress(Error):  # The original error is more useful.
         shards = [
             f"shard {number} of {one.table.name} ({holds(one, group)})"
             for one in named(context, statement)
@@ -24,5 +24,5 @@ def tell_missing(context: Context, statement: Statement, error: Error) -> None:
             if f'the group "{group}"' in error.message
         ]
         told = f"The group stores {', '.join(dict.fromkeys(shards))}."
-        if shards and told not in (error.detail or ""):  # A statement may run others.
+        if shards and told not in (error.detail or ""):  # A nested statement may have added it.
             error.detail = f"{error.detail or ''}\n{told}".strip()

@@ -1,9 +1,8 @@
-"""Rows that a query moves to groups, each as a temporary relation of the session there that reads them.
+"""This module shuffles and broadcasts a query's rows into temporary relations in the groups that read them.
 
-The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
-rows of this database's own tables pass through this process.
-Promises: they go as fast as a group can keep them, a batch at a time. None are left behind when `drop` was called.
-Leaves to others: which rows move, and where to (`planner/distributed`), keeping them (`shuffle_source.py`).
+The source groups partition and buffer the rows (`shuffle_source.py`), and each destination fetches its part. Only rows
+of local tables pass through this process. Rows move one batch at a time, no faster than a group can store them, and
+`drop` removes them all. `planner/distributed` decides which rows move where.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ _DESTINATION = '"destination of the row"'
 
 
 class MovedRows:
-    """Those of one query, whose groups these sessions read. is_lent: they are rolled back when it ends."""
+    """This class runs the exchanges of one query. `is_lent` means that `sessions` are rolled back when it ends."""
 
     def __init__(
         self,
@@ -67,11 +66,11 @@ class MovedRows:
         self._parameters = parameters
         self._forms = planned.forms
         self._tables: dict[str, str] = {}
-        """What the rows of a move are called in each group that has them, by its name."""
+        """This maps the name of each exchange to its temporary table in the destination groups."""
         self._left: list[tuple[str, str]] = []
 
     def text(self, fragment: Fragment, shard: int) -> str:
-        """What a group runs for a fragment, once it was brought what that needs."""
+        """Return the SQL that a group runs for a fragment. Call `bring` first."""
         is_narrowed = self._planned.plan.is_bound and bool(self._group(fragment, shard))
 
         def name_of(table: Table) -> str:
@@ -82,7 +81,7 @@ class MovedRows:
         return fragment.sql(name_of, lambda move: self._tables[move.name], shard)
 
     def bring(self, fragment: Fragment) -> None:
-        """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
+        """Run the exchanges that deliver a fragment's inputs to its groups. Raises errors.Error."""
         for move in fragment.moves():
             if move.name not in self._tables:
                 self.bring(move.source)
@@ -104,10 +103,10 @@ class MovedRows:
         return self._planned.group_of(fragment.place(shard))
 
     def _move(self, move: Move, readers: dict[int, str]) -> None:
-        """readers: the groups that get its rows, by their shards."""
+        """Run one exchange. `readers` maps the destination shards to their groups."""
         form = self._form(move.source)
         columns = form.columns
-        # The same for equal moves, so that groups know the texts and have their plans.
+        # Equal exchanges get the same name, so that the groups can reuse cached plans.
         digest = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
         table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {digest}')}"
         self._left += [(group, table) for group in readers.values()]
@@ -141,7 +140,7 @@ class MovedRows:
             made.close()
 
     def drop(self) -> None:
-        """Take them away. Never raises."""
+        """Drop the temporary tables in the groups. Never raises."""
         while self._left:
             group, table = self._left.pop()
             self._sessions.reader(group).drop(group, table)
@@ -162,9 +161,9 @@ class MovedRows:
         readers: dict[int, str],
         sources: dict[str, int],
     ) -> None:
-        """From groups to groups. making: the statement that keeps the rows. sources: the shard of each group."""
+        """Move rows between groups. `making` is the SQL that stores them; `sources` maps groups to shards."""
         is_dealt = move.number_sql is not None and arrow_moves(columns)
-        # Rows of which Arrow cannot pick some go to all, and DuckDB picks.
+        # Rows that Arrow cannot partition are broadcast, and DuckDB filters them.
         is_picked = move.number_sql is not None and not is_dealt
 
         copies = 1 if is_dealt else len(readers)
@@ -193,7 +192,7 @@ class MovedRows:
         at_once(take, list(readers))
 
     def _send(self, move: Move, making: str, readers: dict[int, str]) -> None:
-        """From the tables of this database, as the session's connection sees them."""
+        """Send rows of local tables to the groups, as the session's connection sees them."""
         sessions = {shard: self._sessions.exchanging(group) for shard, group in readers.items()}
         for session in sessions.values():
             session.hand_in(None)
@@ -211,31 +210,34 @@ class MovedRows:
             self._sessions.reader(group).execute(group, making + picking, hints=self._hints_of(move)).close()
 
     def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
-        """One at least: there is a table even if there are no rows."""
+        """Return a query's batches after an empty one, so that the table is created even without rows."""
         connection, parameters = self._context.connections.gateway, parameters_in(sql, self._parameters)
         none = empty_batch(duck.arrow_schema(connection, sql, parameters))
         return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
 
     def _leaving(self, move: Move, shard: int) -> str:
-        """The query of the rows as they travel, with their destination behind them if each has its own."""
+        """Return the query for the rows in transfer format. For a shuffle, the last column is the destination."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
         return f"SELECT {self._form(move.source).leaving}{number} FROM ({self.text(move.source, shard)})"
 
 
 def stand_in(fragment: Fragment) -> str:
-    """A text that has the columns of a fragment in this process, and its rows if those are here."""
+    """Return local SQL with a fragment's columns, and also its rows if they are stored locally."""
     return fragment.row_type or fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
 
 
 def _projection(fragment: Fragment, table: Table) -> str:
-    """A table with the columns that a bound fragment mentions, which a group plans faster (`fragments.over_shards`)."""
+    """Return a subquery of the columns that a bound fragment mentions.
+
+    A group plans that faster than the whole table (`fragments.over_shards`).
+    """
     text = "".join(piece for piece in fragment.pieces if isinstance(piece, str))
     names = [quote_identifier(column.name) for column in table.columns]
     return f"(SELECT {', '.join(name for name in names if name in text) or 'true'} FROM {_name(table)})"
 
 
 def _numbered(table: Table, place: int) -> str:
-    """A group's part of a table with `rowid`, which is unique across groups."""
+    """Return a subquery for a group's part of a table, with a `rowid` that is unique across groups."""
     count = len(table.placements)
     rowid = rowid_across_groups(table.placements.index(place), count) if count > 1 else "rowid"
     return f"(SELECT * REPLACE ({rowid} AS rowid) FROM {NUMBERED}({user_table(table)}))"

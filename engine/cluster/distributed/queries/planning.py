@@ -1,7 +1,6 @@
 """This module presents replication groups to the planner as shards, and caches the plans.
 
-Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
-Leaves to others: running a plan (`query_execution.py`).
+A plan reports whether it also reads local data, so that `query_execution.py` can read everything from one snapshot.
 """
 
 from __future__ import annotations
@@ -41,14 +40,15 @@ if TYPE_CHECKING:
 _NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
 """A group has row numbers and global settings of its own."""
 _MARK = "OVER GROUPS "
-"""Before the texts by which shapes are kept: their places are no shards of this database."""
+"""This prefix separates these shapes in the plan cache, because their placements are groups and not local shards."""
 
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too.
+    """A `GroupPlan` is a plan whose shards are groups.
 
-    forms: what is known of its fragments.
+    `groups` is indexed by placement, `reads_here` says whether it also reads local data, and `forms` caches the schemas
+    of its fragments.
     """
 
     plan: Plan
@@ -57,22 +57,22 @@ class GroupPlan:
     forms: Forms
 
     def group_of(self, place: int) -> str:
-        """Who reads at a place: a group, or nobody else than this database (empty).
+        """Return the group that reads a placement, or "" for the local database.
 
-        What all have is read by one: by the first, whose session is most likely there.
+        Reference tables are read by the first group, whose session is most likely to be open.
         """
         return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
 
     @property
     def hints(self) -> Hint:
-        """A group is told this about a fragment whose form is known."""
+        """Return the hints to send with a fragment whose schema is known."""
         if not self.plan.is_bound:
             return Hint.PLANNED
         is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
         return Hint.PLANNED | Hint.BOUND | (Hint.PLAIN_TYPES if is_plain else Hint.NONE)
 
     def groups_read(self) -> set[str]:
-        """The groups that read some of it."""
+        """Return the groups that the plan reads."""
         return {self.group_of(place) for place in self.plan.places()} - {""}
 
 
@@ -90,7 +90,7 @@ def plan_over(
     *,
     is_explained: bool = False,
 ) -> GroupPlan:
-    """Plan a query of these tables. is_explained: with all estimates and hints. Raises errors.Error."""
+    """Plan a query on `tables`. `is_explained` requests all estimates and hints. Raises errors.Error."""
     planned = _plan(context, sessions, tables, sql, parameters, is_explained=is_explained)
     if _exports_states(planned) and _has_several_duckdb_versions(context.gateway):
         reason = "aggregate states cannot be exchanged while nodes run different versions of DuckDB"
@@ -104,7 +104,7 @@ def _exports_states(planned: GroupPlan) -> bool:
 
 
 def _has_several_duckdb_versions(gateway: Gateway) -> bool:
-    """As during a rolling upgrade."""
+    """Return whether the nodes run different DuckDB versions, as during a rolling upgrade."""
     return gateway.cluster is not None and len({node.duckdb for node in gateway.cluster.nodes()} - {""}) > 1
 
 
@@ -132,7 +132,7 @@ def _plan(
     may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
 
     def sources() -> Sources:
-        if not context.connections.snapshots.is_held:  # Else a mistake would end the transaction too early.
+        if not context.connections.snapshots.is_held:  # An error here would end a held snapshot too early.
             check_binds(context, sql, 0, parameters)
         return _sources(context, groups, sql, parameters)
 
@@ -167,7 +167,7 @@ def plan_gather(
     parameters: Parameters,
     reason: str,
 ) -> GroupPlan:
-    """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
+    """Return the fallback plan, which runs the user's SQL on the coordinator. Raises errors.Error."""
     groups = groups_for(tables)
     with context.binder.given(parameters) as binder:
         plan = plan_fallback(_sources(context, groups, sql, parameters), parameters, binder, reason)
@@ -194,14 +194,14 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
 
 
 def _is_shared(context: Context, tables: Sequence[GroupedTable]) -> bool:
-    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
+    # A plan's placements index the groups of its tables, which may have moved since they were resolved.
     return (
         context.plans_are_shared and not context.temporaries and context.gateway.catalog.has_grouped(tables)
     )
 
 
 def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:
-    """All that a bound plan depends on, but for the sizes of tables; None if it is not to be kept."""
+    """Return a bound plan's cache key, which covers all but table sizes, or None if it must not be cached."""
     gateway = context.gateway
     typed = plan_key(sql, parameters)
     if (
@@ -221,7 +221,7 @@ def _tables_of(plan: Plan) -> list[Table]:
 def known_group(
     context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters
 ) -> str | None:
-    """The group that has all that a query of this shape needs with these values; None if that is not known."""
+    """Return the single group to which the plan cache routes this query, or None if there is no such route."""
     if context.temporaries or not context.plans_are_shared:
         return None
     place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
@@ -245,7 +245,7 @@ def _over(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequenc
 
 
 def _is_here(groups: Sequence[str], table: Table) -> bool:
-    """Whether a planned table is one of this database."""
+    """Return whether a planned table is local."""
     return table.placements == (len(groups),)
 
 

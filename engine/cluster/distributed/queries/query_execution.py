@@ -1,10 +1,10 @@
-"""Runs a distributed query: each group answers its fragments, and this process merges them.
+"""This module runs a distributed query: each group executes its fragments, and this process merges the results.
 
-What else a query reads is read here: tables of this database go to the groups where that moves less, all others meet
-the rows of the groups here.
-Promises: outside of transactions, a node that is lost before there are rows to give fails no query.
-Leaves to others: plans (`planning.py`), which moment the groups show (`transactions/consistent_snapshots.py`), what is
-seen here (`transactions/local_tables.py`), bringing the parts together (`executor/queries/streamed_binding.py`).
+Local tables are sent to the groups if that moves less data. All other inputs are joined with the groups' rows here.
+Outside a transaction, a query is retried if a node is lost before it has produced rows.
+
+Other modules handle planning (`planning.py`), snapshots of the groups (`transactions/consistent_snapshots.py`) and of
+local tables (`transactions/local_tables.py`), and merging (`executor/queries/streamed_binding.py`).
 """
 
 from __future__ import annotations
@@ -54,10 +54,10 @@ if TYPE_CHECKING:
 log = logger("duckraft.planner")
 
 _NOT_BOUND = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
-"""The SQLSTATEs of a text that DuckDB cannot parse or bind."""
+"""DuckDB raises these SQLSTATEs for SQL that it cannot parse or bind."""
 _TRIES = 4
 _WAITED_S = 2.0
-"""Who is refused after so long has waited for a group's new primary already."""
+"""A query that is refused after this long has already waited for a group's new primary."""
 
 
 class _ReaderLostError(OperationalError):
@@ -68,9 +68,9 @@ class _ReaderLostError(OperationalError):
 
 
 class GroupReads:
-    """As `executor/queries/replica_scan.py` has it: who reads what of one plan.
+    """This class reads one plan's fragments in the groups, with the interface of `executor/queries/replica_scan.py`.
 
-    lender: who gets the sessions back when nothing more is read; None if they are in the user's transaction.
+    `close` returns the sessions to `lender`, which is None if they belong to the user's transaction.
     """
 
     def __init__(
@@ -90,34 +90,34 @@ class GroupReads:
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """No connection has a snapshot: the groups have theirs, and any knows the columns of the tables."""
+        """Take no local snapshots: the groups have their own, and any connection knows the tables' columns."""
         del connections, numbers, moves
         return {}
 
     def text(self, fragment: Fragment, shard: int) -> str:
-        """What a group runs. It has the tables under the names that users give them."""
+        """Return the SQL that a group runs for a fragment. Tables have their user-visible names there."""
         return self._moved.text(fragment, shard)
 
     are_apart = True
 
     def bring(self, fragment: Fragment) -> None:
-        """Bring the groups of a fragment what it needs of others. Raises errors.Error."""
+        """Run the exchanges that deliver a fragment's inputs to its groups. Raises errors.Error."""
         self._moved.bring(fragment)
 
     def stand_in(self, fragment: Fragment) -> str:
-        """A text that has the columns of a fragment here."""
+        """Return local SQL that has the columns of a fragment."""
         return stand_in(fragment)
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
-        """Each group reads once: it has all its parts of a table as one."""
+        """Return one lane for each group, since a group stores all its parts of a table as one table."""
         return [[shard] for shard in {place(shard): shard for shard in shards}.values()]
 
     def node_of(self, shard: int) -> str:
-        """The group that reads."""
+        """Return the group that reads a shard."""
         return self._planned.group_of(shard)
 
     def is_elsewhere(self, shard: int) -> bool:
-        """Whether a group has it."""
+        """Return whether a shard is stored in a group rather than locally."""
         return shard < len(self._planned.groups)
 
     def rows(
@@ -129,8 +129,8 @@ class GroupReads:
         here: Callable[[], Generator[pa.RecordBatch]],
         run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query in a group. Raises errors.Error."""
-        del settings, here  # The session there has them.
+        """Run a query in a group and yield its batches. Raises errors.Error."""
+        del settings, here  # The group's session already has the settings.
         group = self.node_of(shard)
         reader = self._sessions.reader(group)
         try:
@@ -143,10 +143,10 @@ class GroupReads:
             raise _as_told(error) from None
 
     def close(self) -> None:
-        """Nothing more is read. Closing twice is fine."""
+        """Release the sessions and the exchanged rows. This is idempotent."""
         lender, self._lender = self._lender, None
         if lender is not None:
-            lender.give_back(self._sessions)  # What was moved there goes with their transactions.
+            lender.give_back(self._sessions)  # Their rollback drops the exchanged rows.
         elif self._is_in_transaction:
             self._moved.drop()
 
@@ -178,14 +178,14 @@ def run_query(
 
 
 def with_pivot_values(context: Context, sql: str) -> str:
-    """A query whose PIVOTs list their values, which DuckDB cannot look up in groups. Raises errors.Error."""
+    """Add explicit value lists to a query's PIVOTs, since DuckDB cannot find them in groups. Raises errors.Error."""
     return with_values(sql, lambda query: [value for (value,) in context.run_for(None, query).fetchall()])
 
 
 def _first_rows(
     context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
 ) -> Result:
-    """Run a query until it has rows to give. If a node is lost before, it begins anew with those that are left."""
+    """Run a query until it produces rows, retrying on the remaining nodes if one is lost before then."""
     transaction = context.connections.transactions.current
     is_bound = transaction is not None and (
         sessions.begun or sessions.reads_to_write or not transaction.isolation.sees_anew
@@ -195,7 +195,7 @@ def _first_rows(
     while True:
         began_s, left = time.monotonic(), left - 1
         try:
-            with recording():  # For the estimates.
+            with recording():  # The recorded row counts improve later estimates.
                 return run_plan(context, sessions, planned, sql, parameters)
         except Error as error:
             has_waited = (
@@ -209,7 +209,7 @@ def _first_rows(
 
 
 def _as_told(error: Error) -> Error:
-    """The same, unless the client would take it for the loss of its own connection."""
+    """Translate an error that the client would mistake for the loss of its own connection."""
     if error.sqlstate not in ("08001", "08006"):
         return error
     return _ReaderLostError(
@@ -247,7 +247,7 @@ def run_plan(
 def _run_in(
     context: Context, sessions: GroupSessions, group: str, sql: str, parameters: Parameters
 ) -> Result:
-    """Have one group run the user's own text."""
+    """Run the user's SQL unchanged in one group."""
 
     def run(by: GroupSessions) -> Result:
         return passed_on(by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True))
@@ -288,12 +288,12 @@ def _start(
 
 
 def passed_on(result: Result) -> Result:
-    """A result from a group, as one of this session."""
+    """Wrap a group's result as a result of this session."""
     if not result.columns:
         return Result((), result.tag, rowcount=result.rowcount)
     own = partial(Result, result.columns, result.tag, rowcount=result.rowcount, on_close=result.close)
     if not result.comes_as_arrow:
         return own(source=result)
-    from ....gateway.results.arrow import ArrowRows  # Late: it needs Arrow.
+    from ....gateway.results.arrow import ArrowRows  # Imported lazily: it needs Arrow.
 
     return own(arrow=ArrowRows(result.fetch_record_batch().schema, result.batches(), waits=True))

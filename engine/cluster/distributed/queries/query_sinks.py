@@ -1,9 +1,8 @@
-"""Statements that store the rows of a distributed query: INSERT … SELECT, CREATE TABLE … AS, COPY … TO.
+"""This module stores the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
 
-The query runs as any other. Its rows are kept, on disk if they are many, until the rest of the statement reads them as
-the table `storage.rows.HANDED_IN`: both may need the session's connection.
-Promises: memory is bounded.
-Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
+`forwarding/fed_statements.py` splits the statement into its query and the rest. Both may need the session's connection,
+so the query's rows are buffered until the rest reads them as the table `storage.rows.HANDED_IN`. Large results spill to
+disk, which bounds memory.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ from ...forwarding.fed_statements import ALL_ROWS, Fed, collated_rest, take_apar
 
 
 def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose query reads distributed tables, and whose target is none. Raises errors.Error."""
+    """Run a statement whose query reads distributed tables but whose target is not distributed. Raises errors.Error."""
     is_copy = statement.kind is StatementKind.COPY_TO
     fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
     if fed is None:
@@ -56,12 +55,13 @@ def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
 def carried_answer(
     context: Context, query: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
 ) -> tuple[str, Result]:
-    """A select list that restores the columns of a query, no two of one name, and its rows as they travel.
+    """Run a query, and return a select list that restores its columns together with its rows in transfer format.
 
-    run: gives exact Arrow. The rows need no connection any more. Raises errors.Error.
+    Column names are made unique. `run` must produce exact Arrow. The rows are buffered, and no longer need a
+    connection. Raises errors.Error.
     """
     with context.binder.given(parameters) as binder:
-        columns = binder.describe(query) or ()  # Running it tells what is wrong.
+        columns = binder.describe(query) or ()  # Running the query reports any error.
         are_distinct = len({folded(column.name) for column in columns}) == len(columns)
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()

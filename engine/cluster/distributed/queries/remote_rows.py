@@ -1,12 +1,13 @@
-"""Rows of distributed tables for a statement that runs on the coordinator's own DuckDB connection.
+"""This module fetches rows of distributed tables for a statement on the coordinator's own DuckDB connection.
 
 The query of an INSERT, and each subquery that can run by itself, runs first as a distributed query:
 
     UPDATE local SET v = (SELECT max(a) FROM d)    becomes    UPDATE local SET v = (SELECT * FROM temp."duckraft …")
 
-Of a relation that is joined to the target, or correlated with it, the matching rows are fetched. None of this
-applies to UPDATE, DELETE and MERGE of a distributed table, which are one distributed query.
-Promises: memory is bounded; rows keep their collations; nothing is left behind.
+For a relation that is joined to the target, or correlated with it, the matching rows are fetched. None of this applies
+to UPDATE, DELETE and MERGE of a distributed table, which are one distributed query.
+
+Memory is bounded, rows keep their collations, and all temporary tables are dropped.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ if TYPE_CHECKING:
 
 
 def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
-    """Whether a text reads rows that the gateway connection does not show to a statement with this target."""
+    """Return whether `text` reads rows that a write to `target` cannot get from the gateway connection."""
     if read_by_query(context, text):
         return True
     if target is None or not target.is_distributed:
@@ -76,7 +77,7 @@ def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
 
 
 def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
-    """Whether DML has to be `localized`."""
+    """Return whether DML must be rewritten by `localized`."""
     if not context.gateway.catalog.grouped or statement.kind in (
         StatementKind.TRUNCATE,
         StatementKind.COPY_FROM,
@@ -108,9 +109,9 @@ def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsA
 
 @contextmanager
 def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[str]:
-    """Run a query; inside the block, the gateway connection can read its rows once by the text given.
+    """Run a query, and yield SQL by which the gateway connection can read its rows once.
 
-    parameters: of the whole statement. Raises errors.Error.
+    `parameters` are those of the whole statement. Raises errors.Error.
     """
     run, name = partial(run_within, context, wants=exactly), _new_name()
     listed, result = carried_answer(context, query, parameters_in(query, parameters), run)
@@ -123,7 +124,7 @@ def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[st
 
 
 def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a query about the definition or storage of tables; None for any other statement. Raises errors.Error."""
+    """Run a query about the schema or storage of tables, or return None for other SQL. Raises errors.Error."""
     connection = context.connections.gateway
 
     def fetch(table: Table, call: str) -> str:
@@ -150,7 +151,7 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
 def localized(
     context: Context, statement: Statement, parameters: Parameters, target: Table | None
 ) -> Iterator[str]:
-    """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
+    """Fetch a statement's remote rows, and yield its SQL over them, with numbered parameters. Raises errors.Error."""
     text = statement.numbered.text
     check_parameters(text, parameters)
     with _error_position(context, statement, parameters), ExitStack() as stack, at_position(None):
@@ -196,7 +197,7 @@ def _error_position(context: Context, statement: Statement, parameters: Paramete
 
 
 class _Rewrite:
-    """Replaces the parts of a text that read remote rows. stack: gets what releases the fetched rows."""
+    """This class replaces the parts of a statement that read remote rows. Closing `stack` releases the fetched rows."""
 
     def __init__(
         self, context: Context, stack: ExitStack, parameters: Parameters, target: Table | None
@@ -306,7 +307,7 @@ class _Rewrite:
             return binder.describe(query) is not None
 
     def _stored(self, query: str) -> str:
-        """A temporary table with the rows of a query."""
+        """Store a query's rows in a temporary table, and return its name."""
         context, name = self._context, f"temp.{quote_identifier(_new_name())}"
         connection = context.connections.gateway
         collations = collations_of(context, query, parameters_in(query, self._parameters))
@@ -317,7 +318,7 @@ class _Rewrite:
 
 
 def _alias_of(source: str) -> str | None:
-    """The name of the relation in a FROM clause; None if it has none, or if there are several."""
+    """Return the name of the only relation in a FROM clause, or None if it has no name or there are several."""
     reader = Reader(source)
     _, at = name_at(reader.lexemes, 0) or ((), 0)
     if reader.symbol(at) == "(":
@@ -327,7 +328,7 @@ def _alias_of(source: str) -> str | None:
 
 
 def _subqueries(text: str) -> list[tuple[int, int]]:
-    """The spans of the outermost queries in parentheses."""
+    """Return the spans of the outermost parenthesized queries."""
     reader, spans, index = Reader(text), [], 0
     while index < reader.end:
         behind = reader.closing(index) if reader.symbol(index) == "(" else None
@@ -339,7 +340,7 @@ def _subqueries(text: str) -> list[tuple[int, int]]:
 
 
 def _relation_starts(text: str) -> set[int]:
-    """Where a text names tables and views, other than its own CTEs."""
+    """Return the offsets at which `text` names tables and views, other than its own CTEs."""
     return {one.start for one in references_in(text).names if one.sort is Sort.RELATION}
 
 

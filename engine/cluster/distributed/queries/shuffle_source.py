@@ -1,6 +1,6 @@
-"""The source side of a shuffle: a group partitions the rows of a fragment, and keeps them for other groups to fetch.
+"""This module is the source side of a shuffle, which partitions a fragment's rows for other groups to fetch.
 
-Leaves to others: keeping them (`gateway/results/shuffle_output.py`), asking for it (`moved_rows.py`).
+`moved_rows.py` requests the shuffle, and `gateway/results/shuffle_output.py` buffers the rows.
 """
 
 from __future__ import annotations
@@ -19,14 +19,15 @@ _BATCH_ROWS, _BATCH_BYTES = 65_536, 1 << 20
 
 
 def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
-    """The rows of a result that comes as Arrow, which is read to its end. Raises errors.Error.
+    """Read an Arrow result to its end, and buffer its rows for other groups. Raises errors.Error.
 
-    is_dealt: whether the last column is the number of each row's part, and is left behind; else all are of part 0.
+    With `is_dealt`, the last column is each row's partition number and is removed. Otherwise all rows go to partition
+    0.
     """
     rows = OfferedRows(directory)
     try:
         schema = result.fetch_record_batch(_BATCH_ROWS).schema
-        # DuckDB ends a batch with each row group, however few rows pass, and Arrow's calls cost more than those.
+        # DuckDB ends a batch with each row group, and for small batches Arrow's per-call overhead dominates.
         batches = map(without_views, coalesced(result.batches(_BATCH_ROWS), _BATCH_ROWS, _BATCH_BYTES))
         if is_dealt:
             rows.fill(schema.remove(len(schema) - 1), _dealt(batches))

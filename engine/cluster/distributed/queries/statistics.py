@@ -1,4 +1,4 @@
-"""How much the groups have of each table: they are asked now and then, when a plan depends on it."""
+"""This module fetches table sizes and samples from the groups when a plan needs them."""
 
 from __future__ import annotations
 
@@ -22,34 +22,34 @@ if TYPE_CHECKING:
     from ....executor.remote.group_sessions import GroupSessions
 
 _KNOWN_S = 30.0
-"""For so long an answer is good. A table that is new to it is asked for at once."""
+"""Sizes are cached for this long, or until the catalog changes."""
 
 _ASKED = "SELECT table_schema, table_name, sum(rows), sum(bytes) FROM duckraft.shards GROUP BY ALL"
 
 Sizes = Mapping[tuple[str, str], tuple[int, int]]
-"""(rows, bytes) of the tables, by their keys."""
+"""This maps the key of each table to its (rows, bytes)."""
 
 
 class KnownSizes:
-    """What the groups told last, for all sessions of a database. Safe for threads."""
+    """This thread-safe cache holds the table sizes that the groups last reported, for all sessions of a database."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self._lock = threading.Lock()
         self._told: dict[str, tuple[float, int, Sizes]] = {}
 
     def of(self, sessions: GroupSessions, group: str, version: int) -> Sizes:
-        """Those of a group. version: of the catalog, whose tables all count."""
+        """Return the table sizes of a group, refreshing them if they have expired or the catalog `version` differs."""
         with self._lock:
             asked_s, known_version, sizes = self._told.get(group, (0.0, -1, {}))
             if known_version == version and time.monotonic() - asked_s < _KNOWN_S:
                 return sizes
-            # Whoever else asks meanwhile makes do with what is known.
+            # Concurrent callers use the old sizes during the refresh.
             self._told[group] = (time.monotonic(), version, sizes)
-        lent = sessions.lend()  # It is no part of the user's transaction.
+        lent = sessions.lend()  # This query is not part of the user's transaction.
         try:
             rows = lent.execute(group, _ASKED).fetchall()
         except Error:
-            return sizes  # Whoever reads there will hear of it.
+            return sizes  # A query that reads this group will report the error.
         finally:
             sessions.give_back(lent)
         sizes = {
@@ -62,7 +62,7 @@ class KnownSizes:
 
 
 class GroupStatistics(Samples):
-    """These are the sizes and samples for one query. groups: by the places of the tables; local tables come last."""
+    """This class provides sizes and samples for one query. `groups` is indexed by placement; local tables come last."""
 
     def __init__(
         self, context: Context, sessions: GroupSessions, groups: Sequence[str], tables: Sequence[Table] = ()
@@ -76,11 +76,11 @@ class GroupStatistics(Samples):
         self._may_ask = not sessions.changed
 
     def shard_rows(self, table: Table, shard: int) -> int:
-        """About how many rows a group has."""
+        """Estimate the number of a table's rows in one group."""
         return self._sizes(table, shard)[0]
 
     def bytes(self, table: Table, shard: int) -> int:
-        """About how many bytes these rows take when they are moved, uncompressed."""
+        """Estimate the uncompressed transfer size of a table's rows in one group."""
         return self._sizes(table, shard)[1]
 
     def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
@@ -96,7 +96,7 @@ class GroupStatistics(Samples):
     def _ask(self, table: Table, question: Question) -> list[Counts] | None:
         if table.placements == (len(self._groups),):
             return self._ask_gateway([question(0, view_name(table))])
-        lent = self._sessions.lend()  # It is no part of the user's transaction.
+        lent = self._sessions.lend()  # Sampling is not part of the user's transaction.
 
         def ask(shard: int) -> Counts:
             group = self._groups[0 if table.is_reference else table.placements[shard]]

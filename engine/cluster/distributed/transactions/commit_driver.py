@@ -1,8 +1,7 @@
-"""The commit of a transaction that is open in several groups, and the resolution of abandoned ones.
+"""This module commits transactions that are open in several groups, and resolves abandoned ones.
 
-Promises: all groups commit or none, and with them the session's own database (`connections/metadata_group.py`).
-Leaves to others: the rules (`transactions/distributed/two_phase_commit.py`), what they ask
-(`connections/step_requests.py`).
+All groups commit or none does, including the metadata group (`connections/metadata_group.py`). The protocol is in
+`transactions/distributed/two_phase_commit.py`, and `connections/step_requests.py` sends its requests.
 """
 
 from __future__ import annotations
@@ -30,9 +29,9 @@ if TYPE_CHECKING:
 
 
 def commit_groups(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
-    """Commit what is open in the groups, and the session's own transaction if that takes part.
+    """Commit the transaction in the groups, and in the metadata group if that participates.
 
-    Raises errors.Error; it is over in the groups in any case.
+    The transaction ends in the groups even on failure. Raises errors.Error.
     """
     yield from _before_end(context, sessions, transaction)
     changed = sessions.changed | ({HOME} if takes_part(context) else set())
@@ -43,7 +42,7 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
 def prepare_groups(
     context: Context, sessions: GroupSessions, transaction: Transaction, name: str
 ) -> Task[None]:
-    """As `commit_groups`, for PREPARE TRANSACTION. The metadata group always takes part: it keeps name and owner."""
+    """Run PREPARE TRANSACTION in the groups. The metadata group always participates: it stores the name and owner."""
     yield from _before_end(context, sessions, transaction)
     if sessions.begun:
         yield from drive(
@@ -54,7 +53,7 @@ def prepare_groups(
 
 
 def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
-    """COMMIT PREPARED or ROLLBACK PREPARED, by the internal name. Raises errors.Error."""
+    """Run COMMIT PREPARED or ROLLBACK PREPARED, given the transaction's internal name. Raises errors.Error."""
     interruption.decide()
     is_committed, left = complete(drive(end_prepared(name, commits=commits), partial(ask, sessions)))
     if is_committed != commits:
@@ -70,9 +69,9 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
 def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
     if sessions.changed and context.gateway.catalog.sequences and is_primary(context):
         yield BLOCKING
-        context.gateway.sequences.settle()  # Before the values are out.
+        context.gateway.sequences.settle()  # Make the values durable before they are visible.
     if transaction.isolation is not Isolation.SERIALIZABLE:
-        for group in sessions.begun - sessions.changed:  # Nothing depends on what it has there.
+        for group in sessions.begun - sessions.changed:  # The outcome does not depend on these groups.
             yield from sessions.abort(group)
     if sessions.changed or takes_part(context):
         interruption.decide()  # A cancel from here on would report a committed transaction as failed.
@@ -91,7 +90,7 @@ def _warn_of(context: Context, left: Sequence[str]) -> None:
 
 
 def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> Task[object]:
-    """As `ask`, but what is open at home is the session's own transaction."""
+    """Perform a step like `ask`, but use the session's own transaction for the metadata group."""
     if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
         return (yield from ask(sessions, wanted))
     yield BLOCKING
@@ -108,10 +107,10 @@ def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> Task[object]
 def settle_group(
     sessions: GroupSessions, group: str, older_than_s: float = 10.0, orphans: Collection[str] = ()
 ) -> int:
-    """End what stayed prepared in a group, or at HOME; how many there were. Raises errors.Error.
+    """Resolve the abandoned prepared transactions of a group or HOME, and return their number. Raises errors.Error.
 
-    older_than_s: since it was prepared. Whoever still coordinates such a one is told by an error, and nothing of it is
-    committed. orphans: to be ended whatever their age, since the session that prepared them is gone.
+    A transaction counts as abandoned after `older_than_s`. If that aborts it while its coordinator is alive, the
+    coordinator gets an error. `orphans` are resolved regardless of age, since the sessions that prepared them are gone.
     """
     count, parts = 0, {name for name in orphans if name.startswith(PREFIX)}
     for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
@@ -125,11 +124,11 @@ def settle_group(
 def forget_decisions(
     sessions: GroupSessions, groups: Sequence[str], known: Mapping[str, Collection[str]]
 ) -> Mapping[str, Collection[str]]:
-    """Have groups forget decisions that nobody can ask for any more; those that are left, by group.
+    """Delete the commit decisions that are no longer needed, and return the remaining ones by group.
 
-    known: what the last call gave, longer ago than a query takes to find its moment
-    (`transactions/distributed/consistent_snapshot.py`). The times at which they were decided would not do: clocks of
-    nodes differ, and jump. Raises errors.Error.
+    `known` is the result of the previous call, which must be longer ago than a query takes to get its snapshot
+    (`transactions/distributed/consistent_snapshot.py`). The decisions' timestamps cannot be used, because clocks differ
+    between nodes and can jump. Raises errors.Error.
     """
     query = "SELECT id FROM group_decisions"
     left = {group: {str(row[0]) for row in sessions.execute(group, query).fetchall()} for group in groups}
@@ -138,7 +137,7 @@ def forget_decisions(
         return left
     prepared = {
         name for group in (HOME, *groups) for name in _prepared(sessions, group)
-    }  # Behind the decisions.
+    }  # These must be read after the decisions.
     with with_lock_timeout(sessions) as free:
         for group, names in old.items():
             over = sorted(names - prepared)
@@ -150,8 +149,8 @@ def forget_decisions(
 
 
 def _prepared(sessions: GroupSessions, group: str, older_than_s: float = 0.0) -> list[str]:
-    """The names by which transactions over groups are prepared in this one."""
-    # Without an age no clock has a say: one that has gone back would hide some.
+    """Return the names of the distributed transactions that are prepared in a group."""
+    # Without a minimum age, ignore the clock: if it had jumped back, it would hide some transactions.
     age = (
         f" AND begun_at <= now() - INTERVAL {round(older_than_s * 1000)} MILLISECOND" if older_than_s else ""
     )
@@ -159,5 +158,5 @@ def _prepared(sessions: GroupSessions, group: str, older_than_s: float = 0.0) ->
         f"SELECT session FROM duckraft.transactions WHERE state = 'prepared' AND session LIKE 'prepared {PREFIX}%'"
         f"{age} ORDER BY session ASC"
     )
-    # `prepared <name>`
+    # The session is listed as `prepared <name>`.
     return [str(session).partition(" ")[2] for (session,) in sessions.execute(group, query).fetchall()]

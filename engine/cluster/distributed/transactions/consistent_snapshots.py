@@ -1,10 +1,11 @@
-"""The snapshot with which a statement reads the groups and the metadata group (`connections/metadata_group.py`).
+"""This module takes the snapshot with which a statement reads the groups and the metadata group.
 
-- READ COMMITTED: each query sees one moment, that in which it begins. Once the transaction has changed a group, its
-  queries read where its changes are: there it holds a snapshot, which it takes while other sessions hold the commits.
-- REPEATABLE READ: all are seen as of the first statement.
-- SERIALIZABLE: each group locks what is read, and so keeps others from changing it before the transaction ends.
-Leaves to others: how groups are brought to show one moment (`transactions/distributed/consistent_snapshot.py`).
+- READ COMMITTED: each query gets a consistent snapshot when it begins. Once the transaction has written to a group, its
+  queries read in its own sessions, which take their snapshots while separate sessions pause commits.
+- REPEATABLE READ: all groups are seen as of the first statement.
+- SERIALIZABLE: each group locks the data that is read until the transaction ends.
+
+The protocol is in `transactions/distributed/consistent_snapshot.py`.
 """
 
 from __future__ import annotations
@@ -47,10 +48,10 @@ def reading(
     is_large: bool = False,
     is_over_views: bool = False,
 ) -> GroupSessions:
-    """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
+    """Return the sessions on which a query reads `groups`: `sessions` or borrowed ones. Raises errors.Error.
 
-    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment. is_large:
-    whether other nodes than primaries may as well read (`connections/replicas.py`). is_over_views: as in `lend`.
+    `look_at_home` takes a snapshot of the metadata group, which is made consistent with the others. `is_large` allows
+    replicas to read (`connections/replicas.py`). `is_over_views` is passed to `lend`.
     """
     looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
@@ -77,10 +78,10 @@ def _read_together(
     *,
     is_large: bool,
 ) -> None:
-    """Have all see one moment. Raises errors.Error."""
+    """Take one consistent snapshot across `groups` and `looks`. Raises errors.Error."""
     wanted = [*looks, *groups]
     for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
-        # It catches up before anybody holds commits, and once more while they do.
+        # The replica catches up before commits are paused, and once more during the pause.
         if replicas.catch_up(context, lent, group, node):
             looks = looks | {group: partial(replicas.follow, context, lent, group, node)}
     try:
@@ -101,14 +102,14 @@ def _read_together(
 
 
 def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
-    """Have each group show a moment of its own. Raises errors.Error."""
+    """Take an independent snapshot in each group. Raises errors.Error."""
     for group in groups:
         if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
             lent.begin(group, Isolation.REPEATABLE_READ)
 
 
 def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
-    """HOLD SNAPSHOT: have the queries that follow see all groups as of now. Raises errors.Error."""
+    """Run HOLD SNAPSHOT, so that later queries see all groups as of now. Raises errors.Error."""
     if transaction.isolation is Isolation.REPEATABLE_READ:
         sessions.roll_back()
         settle_moment(context, transaction)
@@ -123,7 +124,7 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
 
 @contextmanager
 def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
-    """Have all queries that a write runs inside the block see these groups as of now. Raises errors.Error."""
+    """Make all queries that a write runs inside the block see `groups` as of now. Raises errors.Error."""
     sessions, transaction = sessions_of(context), context.connections.transactions.current
     if transaction is None or not transaction.isolation.sees_anew or sessions.holds_snapshot:
         yield
@@ -139,7 +140,7 @@ def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
 
 
 def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
-    """Have a transaction that sees anew take its snapshots at one moment."""
+    """Take mutually consistent snapshots for a READ COMMITTED transaction."""
     if len(looks) < 2:
         for look in looks.values():
             look()
@@ -148,7 +149,7 @@ def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]])
 
 
 def at_one_moment(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
-    """Make each group's look while all of them show one moment, perhaps more than once. Raises errors.Error."""
+    """Call each group's snapshot function at one consistent point, possibly more than once. Raises errors.Error."""
     holders = sessions.lend()
     try:
         _Cutting(holders, looks).run(lambda: looks)
@@ -162,7 +163,11 @@ def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
 
 
 class _Cutting:
-    """Finds one moment. holders: have commits wait, and see it. looks: by group, what has another session see it."""
+    """This class drives the consistent snapshot protocol.
+
+    The `holders` sessions pause commits and get the snapshot. `looks` maps a group to a function that takes the same
+    snapshot in another session.
+    """
 
     def __init__(self, holders: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
         self._holders = holders
@@ -173,12 +178,12 @@ class _Cutting:
         self._began_s = time.monotonic()
 
     def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
-        """Of what `groups` gives, which is returned. Failovers and checkpoints are waited for. Raises errors.Error."""
+        """Take a snapshot of `groups()` and return them, waiting out failovers and checkpoints. Raises errors.Error."""
         while True:
             found = groups()
             try:
                 for group in found:
-                    self._holders.open(group)  # Not while another group holds its commits.
+                    self._holders.open(group)  # Connect before any group has paused its commits.
                 by_name = self._holders.has_legacy_nodes
                 complete(drive(cut(sorted(found), self._slow_s, by_name=by_name), self._ask))
             except Error as error:
@@ -207,7 +212,7 @@ class _Cutting:
         return prepared
 
     def _pause_ms(self, hold: Hold) -> int:
-        """Return the longest pause for a group. Only a slow group's own must outlast the slow ones' answers."""
+        """Return the limit on a group's pause. Only a slow group's pause must outlast the slow groups' answers."""
         if not hold.attempt:
             return 0
         slow_s = sum(self._slow_s.values()) if hold.group in self._slow_s else 0.0
@@ -217,14 +222,14 @@ class _Cutting:
         try:
             self._looks[group]()
         except Error:
-            self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
+            self._is_lost = True  # The transaction may have lost its writes, so it must not continue.
             raise
 
 
 def settle_moment(context: Context, transaction: Transaction) -> None:
-    """Have a REPEATABLE READ transaction see all that can be reached as of now. Raises errors.Error.
+    """Take a REPEATABLE READ transaction's snapshot in all reachable groups. Raises errors.Error.
 
-    It cannot tell what it will read, and nobody can be asked for the past.
+    Its future reads are unknown, and a group cannot read past versions.
     """
     sessions, wanted = sessions_of(context), groups_of(context)
     if not (transaction.read_only and may_lag(context)):
@@ -236,7 +241,7 @@ def settle_moment(context: Context, transaction: Transaction) -> None:
 def _begin_together(
     context: Context, sessions: GroupSessions, wanted: Collection[str], looks: dict[str, Callable[[], object]]
 ) -> Collection[str]:
-    """Begin the transaction on one snapshot in those of the groups that can be reached, which are returned."""
+    """Begin the transaction on one snapshot in the reachable groups among `wanted`, and return those."""
     seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
     for group in sessions.begun:
         _repeat_savepoints(context, sessions, group)
@@ -259,7 +264,7 @@ def _is_reachable(sessions: GroupSessions, group: str) -> bool:
 
 
 def has_entered(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
-    """Enter these groups if what a query sees there depends on the session's transaction; whether it does.
+    """Enlist `groups` if a query must read them inside the session's transaction, and return whether it must.
 
     Raises errors.Error.
     """
@@ -271,12 +276,13 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
         return False
     for group in groups:
         enter(context, sessions, transaction, group)
-        sessions.open(group)  # Now: passing on a variable needs the connection that will run the query.
+        # Connect now, because forwarding a variable needs the connection that will run the query.
+        sessions.open(group)
     return True
 
 
 def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
-    """Have the session's transaction be open in a group, too. Raises errors.Error."""
+    """Open the session's transaction in a group, unless it is open already. Raises errors.Error."""
     _tell_privileges(context, sessions, transaction)
     if group in sessions.still and not sessions.holds_snapshot:
         sessions.still.discard(group)
@@ -289,15 +295,15 @@ def enter(context: Context, sessions: GroupSessions, transaction: Transaction, g
         _repeat_savepoints(context, sessions, group)
         return
     if not sessions.begun and not transaction.left_out:
-        # Its moment was settled without groups: by HOLD COMMITS, or before this node knew of any.
+        # The snapshot was taken without groups: by HOLD COMMITS, or before this node knew of any.
         _begin_together(context, sessions, groups_of(context), {})
     if group not in sessions.begun:
-        sessions.open(group)  # It tells more if the group is still away.
+        sessions.open(group)  # This raises a better error if the group is still unreachable.
         raise left_out(group)
 
 
 def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
-    """Groups know no users: tell them whether the statement takes locks for reading what its user may not write."""
+    """Inform the groups, which know no users, whether the statement read-locks data that its user may not write."""
     locked = sessions.planned.tables if transaction.isolation is Isolation.SERIALIZABLE else []
     may_write = partial(context.gateway.access.may_write, context.client)
     is_reader = not may_write() or not all(may_write(one.table.key) for one in locked)
@@ -306,7 +312,7 @@ def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Tra
 
 
 def left_out(group: str) -> SerializationError:
-    """That a REPEATABLE READ transaction has no snapshot of a group, or of HOME."""
+    """Return the error for a REPEATABLE READ transaction that has no snapshot of a group or of HOME."""
     name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
     return SerializationError(
         f"{name} was unreachable when the transaction began",

@@ -1,8 +1,9 @@
-"""Deadlocks that lead through several groups, or through the database that has the catalog: none sees the whole circle.
+"""This module detects deadlocks that span groups, including the metadata group, so that no group sees the cycle.
 
-Each group tells who waits there for whom. Whoever is behind a session there is told by the name that it gives itself
-(`label`), and only the node that has the youngest of a circle ends it.
-Leaves to others: deadlocks within a group, which it ends itself; calling this now and then (`proxy/node/groups`).
+Each group reports its wait-for graph. A session there is attributed to its coordinating session by its application name
+(`label`). Only the node that has the youngest transaction of a cycle aborts it.
+
+Each group resolves its internal deadlocks itself. `proxy/node/groups` runs this detector periodically.
 """
 
 from __future__ import annotations
@@ -28,23 +29,25 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 _PATIENCE_S = 1.0
-"""Nobody looks for deadlocks on behalf of a statement that has run for less time."""
+"""Deadlock detection starts only after a statement has run for this long."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
 """A session without a transaction is never the victim."""
 RECOVERY = "duckraft recovery"
-"""The application of the session that finishes interrupted DDL. It is never the victim either."""
+"""The session that finishes interrupted DDL has this application name. It is never the victim either."""
 _LABEL = re.compile(r"\S+/s\d+(?!\S)")
 _WAITS = (
     "SELECT one.transaction, session, application, begun_at, blocked_by"
     " FROM duckraft.sessions LEFT JOIN duckraft.transactions AS one USING (session)"
-    " WHERE NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
+    " WHERE NOT contains(session, ': ')"  # Skip the groups' sessions, which HOME also lists.
 )
 
 
 @dataclass(slots=True)
 class Waiting:
-    """What a session waits for. since: when the first of its transactions began, if it has any. transactions: those
-    that wait, with those in their way."""
+    """This is one session's node in the wait-for graph.
+
+    `since` is the start of its oldest transaction, if any. `transactions` holds its (waiter, blocker) pairs.
+    """
 
     since: datetime | None = None
     transactions: set[tuple[str, str]] = field(default_factory=set)
@@ -52,10 +55,11 @@ class Waiting:
 
 
 def end_deadlocks(context: Context) -> int:
-    """Have those sessions of this node give way that are the youngest of a circle; how many. Raises errors.Error."""
+    """Abort this node's sessions that are the youngest in a cycle, and return their number. Raises errors.Error."""
     gateway, now = context.gateway, time.time()
     here = None if gateway.cluster is None else gateway.cluster.node
-    in_transaction = {one.session for one in list(gateway.transactions.active.values())}  # DDL has one, too.
+    # DDL has a transaction, too.
+    in_transaction = {one.session for one in list(gateway.transactions.active.values())}
     running = {
         _who(gateway, here, member.name, member.client.application): member
         for member in gateway.sessions.members()
@@ -69,7 +73,7 @@ def end_deadlocks(context: Context) -> int:
         return 0
     again = _waits(
         context
-    )  # The groups were not asked at the same time: what has changed since is no circle.
+    )  # The groups answered at different times, so only an unchanged cycle is a deadlock.
     count = 0
     for who in found:
         if who in again and again[who] == waits[who] and _victim(again, who) == who:
@@ -86,14 +90,17 @@ def end_deadlocks(context: Context) -> int:
 
 
 def _has_waiters(context: Context, group: str) -> bool:
-    """Far cheaper than `_waits`, which every long statement would otherwise cost each group once a second."""
+    """Return whether any session waits in a group.
+
+    This is far cheaper than `_waits`, which would otherwise query each group once a second during every long statement.
+    """
     with suppress(Error):
         return bool(complete(sessions_of(context).value(group, HasWaiters())))
     return False
 
 
 def _waits(context: Context) -> dict[str, Waiting]:
-    """By session of any node, what it waits for in any group. One that cannot be reached has no part in it."""
+    """Return the wait-for graph of all nodes' sessions, by label. Unreachable groups are left out."""
     found: dict[str, Waiting] = {}
     for group in (HOME, *groups_of(context)):
         with suppress(Error):
@@ -123,13 +130,13 @@ def _primary(gateway: Gateway) -> str | None:
 
 
 def _who(gateway: Gateway, node: str | None, session: str, application: str) -> str:
-    """The label of a session of this database on a node; that of another node's if it works for that one."""
+    """Return the label of a metadata group session, or of the originating session if it is a forwarded one."""
     given = None if gateway.cluster is None else _LABEL.match(application)
     return label(node, session) if given is None else given[0]
 
 
 def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:
-    """The youngest of a shortest circle that leads back to a session; None if there is none."""
+    """Return the youngest session in a shortest cycle through `start`, or None if there is no cycle."""
     came_from: dict[str, str] = {}
     reached = [start]
     for who in reached:

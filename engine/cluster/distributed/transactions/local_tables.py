@@ -1,9 +1,10 @@
-"""Queries that read local tables together with distributed ones.
+"""This module supports queries that read local tables together with distributed ones.
 
-Those are read on the session's connection to the gateway, by its views. What the transaction has written is put in the
-place of what these read: by its writers, or, where it runs at the primary, by copies of the tables from there.
-Promises: both kinds are seen as of one moment, with what the transaction has changed, and locked as its level says.
-Leaves to others: finding that moment (`consistent_snapshots.py`), the query itself (`queries/query_execution.py`).
+Local tables are read through the views of the session's gateway connection. The transaction's own writes are
+substituted from its writers or, if it runs on a remote primary, from copies of the tables fetched from there. Both
+kinds of tables are read from one snapshot (`consistent_snapshots.py`), and locked as the isolation level requires.
+
+`queries/query_execution.py` runs the query itself.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ _OWN_TEXTS = (
 
 
 def tables_at_home(context: Context, sql: str) -> list[Table]:
-    """The tables of this database that a text may read, also by way of the session's views and macros."""
+    """Return the local tables that `sql` may read, also through the session's views and macros."""
     catalog = context.gateway.catalog
     if catalog.tables and (context.temporaries or context.has_own_macros):
         own = duck.rows(context.connections.gateway, _OWN_TEXTS, [context.has_own_macros])
@@ -71,10 +72,11 @@ def read_beside(
     *,
     is_over_views: bool,
 ) -> Result:
-    """Start a query that reads these groups, and something of this node. Raises errors.Error.
+    """Start a query that reads both `groups` and local data. Raises errors.Error.
 
-    start: starts it on what `moments.reading` gives, with substitutes for subqueries in its text. It gives the
-    sessions back, and ends the gateway's snapshot. is_over_views: as in `GroupSessions.lend`.
+    `start` starts the query on the sessions from `consistent_snapshots.reading`, with substitutes for subqueries in its
+    text. It must give the sessions back and end the gateway's snapshot. `is_over_views` is passed to
+    `GroupSessions.lend`.
     """
     transactions, tables = context.connections.transactions, tables_at_home(context, sql)
     transaction = transactions.explicit
@@ -92,7 +94,7 @@ def read_beside(
     look = partial(_look, context)
     try:
         if tables and sees_anew and not may_lag(context):
-            wait_for_rows(context)  # For the most part before anybody holds commits.
+            wait_for_rows(context)  # Do most of the waiting before commits are paused.
             return start(reading(look), {})
         look()
         return start(reading(), {})
@@ -102,13 +104,13 @@ def read_beside(
 
 
 def _look(context: Context) -> None:
-    """Have the connection to the gateway see what is committed now."""
+    """Take a snapshot of the latest commits on the gateway connection."""
     wait_for_rows(context)
     context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
 
 
 def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
-    """Have the session's transaction be ready to read these tables. Raises errors.Error."""
+    """Prepare the session's transaction to read these local tables. Raises errors.Error."""
     transactions, cluster = context.connections.transactions, context.gateway.cluster
     if HOME in (transaction.left_out or ()):
         raise consistent_snapshots.left_out(HOME)
@@ -120,11 +122,11 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], 
         if is_serializable:
             transactions.lock_read((table, shard) for table in tables for shard in table.homes)
     elif is_serializable:
-        begin_at_primary(context, cluster, transaction)  # It locks what is fetched from there.
+        begin_at_primary(context, cluster, transaction)  # The primary locks the rows that are fetched.
 
 
 def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
-    """The subqueries by which a text reads `rowid` from this node's committed shards, each with its table."""
+    """Map the subqueries in `sql` that read `rowid` from this node's committed shards to their tables."""
     if "rowid" not in sql:
         return {}
     scans = {numbered_rows(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
@@ -135,9 +137,9 @@ def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
 def _own_snapshot(
     context: Context, fetches: bool, sees_anew: bool
 ) -> Iterator[tuple[PrimarySession | None, Callable[[], object] | None]]:
-    """The session from which local tables are fetched, if any, and what takes their snapshot, if one is due.
+    """Yield the session to fetch local tables from and a function that takes their snapshot; either may be None.
 
-    If the block fails, so does the transaction, whose snapshot goes with that or with ROLLBACK TO.
+    If the block fails, so does the transaction, and its end or ROLLBACK TO releases the snapshot.
     """
     if fetches and context.at_primary.transaction is None:
         if not sees_anew:  # A read-only transaction has its snapshot on this replica alone.
@@ -194,7 +196,7 @@ def _fetch(
     name: str,
     like: str,
 ) -> str:
-    """A temporary copy of a table at the primary, until `copies` closes. like: a relation with its columns."""
+    """Copy a table from the primary into a temporary table with the columns of `like`, until `copies` closes."""
     copy = f"temp.{quote_identifier(name)}"
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     make_like(connection, copy, f"SELECT {columns} FROM {like}")
@@ -211,5 +213,5 @@ def _fetch(
 
 
 def _drop(connection: duck.Connection, copy: str) -> None:
-    with suppress(Error):  # Where the query has failed, the end of its snapshot takes it away.
+    with suppress(Error):  # If the query has failed, the end of its snapshot drops the copy.
         duck.clean_up(connection, f"DROP TABLE IF EXISTS {copy}")

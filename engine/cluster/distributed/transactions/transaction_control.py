@@ -1,8 +1,7 @@
-"""Transaction control for a transaction that is open in groups, including its first statement and its failure.
+"""This module controls a transaction that is open in groups, from its first statement to its end or failure.
 
-Promises: savepoints are the same everywhere. A transaction that can only be rolled back keeps no locks anywhere.
-Leaves to others: the commit (`commit_driver.py`), what these statements do at home
-(`connections/metadata_group.py`).
+Savepoints are the same in all groups. A transaction that can only be rolled back holds no locks anywhere.
+`commit_driver.py` runs the commit, and `connections/metadata_group.py` runs these statements in the metadata group.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ if TYPE_CHECKING:
 
 
 def is_about_groups(context: Context, statement: Statement) -> bool:
-    """Whether a statement about transactions is one for `transact`."""
+    """Return whether a transaction control statement involves groups, so that `transact` must run it."""
     sessions = context.group_sessions
     if sessions is not None and sessions.begun:
         return True
@@ -58,14 +57,17 @@ def is_about_groups(context: Context, statement: Statement) -> bool:
 
 
 def _prepared_name(context: Context, statement: Statement) -> str | None:
-    """The internal name of the distributed transaction that a statement ends, if any. Only the primary knows it."""
+    """Return the internal name of the prepared distributed transaction that a statement ends, or None.
+
+    Only the primary knows the name.
+    """
     names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
     command = statement.control if names else None
     return names.get(command.name) if isinstance(command, EndPrepared) else None
 
 
 def transact(context: Context, statement: Statement) -> Result:
-    """Run a statement about the session's transaction, wherever that is. Raises errors.Error."""
+    """Run a transaction control statement wherever the transaction is open. Raises errors.Error."""
     sessions, transaction = sessions_of(context), context.connections.transactions.explicit
     is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
     match statement.control:
@@ -104,7 +106,7 @@ def transact(context: Context, statement: Statement) -> Result:
 
 
 def _savepoint(context: Context, sessions: GroupSessions, transaction: Transaction, sql: str) -> Result:
-    """Run a statement about savepoints everywhere. A group that has come later has got all that there were."""
+    """Run a savepoint statement everywhere. A group that joined late has already received the earlier savepoints."""
     snapshot, result = transaction.snapshot, transact_at_home(context, sql)
     if transaction.snapshot != snapshot:
         context.at_primary.has_only_read = False  # Only the primary knows which tables differ in the new one.
@@ -114,7 +116,7 @@ def _savepoint(context: Context, sessions: GroupSessions, transaction: Transacti
 
 
 def commit(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
-    """Commit everywhere. The caller is in a thread, unless what is here `is_in_memory`. Raises errors.Error."""
+    """Commit everywhere. This must run in a thread unless the local part `is_in_memory`. Raises errors.Error."""
     return _end(context, sessions, transaction, commit_groups(context, sessions, transaction))
 
 
@@ -132,7 +134,7 @@ def _end(context: Context, sessions: GroupSessions, transaction: Transaction, en
             own.roll_back()
         transaction.committed = False  # It may have been prepared.
         raise
-    # What is left of it has only read, and nothing that becomes of that changes the outcome.
+    # The remaining parts have only read, so how they end cannot change the outcome.
     with interruption.undisturbed():
         context.at_primary.roll_back(context)
         with suppress(Error):
@@ -149,7 +151,7 @@ def _check_name(name: str) -> None:
 
 
 def before_statement(context: Context, transaction: Transaction, statement: Statement) -> None:
-    """A statement of a REPEATABLE READ transaction is about to run, wherever. Raises errors.Error."""
+    """Take or check a REPEATABLE READ transaction's snapshot before any statement runs. Raises errors.Error."""
     if transaction.left_out is None:
         settle_moment(context, transaction)
     if HOME in (transaction.left_out or ()) and tables_at_home(context, statement.text):
@@ -157,7 +159,7 @@ def before_statement(context: Context, transaction: Transaction, statement: Stat
 
 
 def after_failure(context: Context) -> None:
-    """A statement has failed, wherever. Never raises."""
+    """Roll back the remote parts of a transaction that a failed statement has aborted. Never raises."""
     sessions, transaction = context.group_sessions, context.connections.transactions.explicit
     if sessions is not None and transaction is not None and not transaction.is_open:
         sessions.roll_back()

@@ -1,14 +1,16 @@
-"""How shadows come to have the rows of their tables, and take their place.
+"""This module is the protocol that synchronizes shadows with their tables and swaps them in.
 
-    claim → catch_up → switch → finish          a crash before the decision: from the start; behind it: `finish`
+    claim → catch_up → switch → finish
 
-The log of a shard has statements, which mean nothing to another layout. So what is followed is the keys that commits
-have locked, and their rows are copied as they are by then. That can be done twice, and needs no moment: who changes a
-row meanwhile has its key noted again. Where the keys are not known, since a change has named none or a primary has
-taken them along, both sides are compared.
-Promises: whatever the shadows had at first, they have all rows and no others when the switch is decided, and nobody
-writes from then until all sites have swapped.
-Leaves to others: filling the shadows faster than comparing would, and how fast all this goes (`resharding`).
+A crash before the decision restarts from `claim`, and one after it from `finish`.
+
+A shard's WAL contains statements, which cannot be replayed on another layout. So the protocol tracks the keys that
+commits have locked, and copies their current rows. That is idempotent and needs no snapshot, since a concurrent write
+records its key again. Where the keys are unknown, because a write named none or a failover lost them, both sides are
+compared.
+
+Whatever the shadows contained at first, they have exactly the right rows when the switch is decided, and writes are
+blocked from then until all sites have swapped. The backfill and throttling are in `mover.py`.
 """
 
 from __future__ import annotations
@@ -41,11 +43,11 @@ from .steps import (
 )
 
 FEW_KEYS = 64
-"""So many are copied behind a fence without a thought."""
+"""This many keys are always few enough to copy while the tables are fenced."""
 KEYS_AT_ONCE = 8192
 WHOLE_HASH = 64
 _LOOKED_AT = 8
-"""So many pieces' worth of rows are compared one by one at a time."""
+"""A row-by-row comparison covers this many pieces at a time."""
 
 
 def claim(move: Move) -> Steps[None]:
@@ -54,21 +56,21 @@ def claim(move: Move) -> Steps[None]:
 
 
 def catch_up(move: Move) -> Steps[None]:
-    """Make good all that was written before the claim. Raises errors.Error."""
+    """Bring the shadows up to date with everything written before the claim. Raises errors.Error."""
     written = yield from _take(move)
     yield from _repair(move, {family: keys for family, keys in written.items() if keys is not None})
     yield from _repair(move, dict.fromkeys(range(move.families)))
 
 
 def follow(move: Move) -> Steps[float]:
-    """Make good what was written since; gives how many keys that were, infinity for any. Raises errors.Error."""
+    """Copy the latest writes, and return their number of keys, or infinity if unknown. Raises errors.Error."""
     written = yield from _take(move)
     yield from _repair(move, written)
     return _size(written)
 
 
 def switch(move: Move) -> Steps[None]:
-    """Follow until little is left, or no less, and decide behind fences. Raises errors.Error."""
+    """Follow writes until the backlog is small or stops shrinking, then fence and decide. Raises errors.Error."""
     surprises = 0
     while True:
         before, size = inf, (yield from follow(move))
@@ -76,7 +78,7 @@ def switch(move: Move) -> Steps[None]:
             size = yield from follow(move)
         while FEW_KEYS < size < 0.8 * before:
             before, size = size, (yield from follow(move))
-        # A large change that has slipped in is better made good while others go on, unless there always is one.
+        # A large write that has slipped in is better copied without fences, unless that keeps happening.
         left = yield from _decide(move, 4 * max(size, FEW_KEYS) if surprises < 3 else inf)
         if left is None:
             return
@@ -86,19 +88,19 @@ def switch(move: Move) -> Steps[None]:
 
 
 def finish(groups: Sequence[str]) -> Steps[None]:
-    """Carry out what is decided. Raises errors.Error; it is to be tried again then."""
+    """Apply a decided switch. Raises errors.Error, in which case the caller must retry."""
     yield from _ask_all(Swap, (HOME, *groups))
     yield Conclude()
 
 
 def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
-    """Gives None if it is decided. Else no fence is left, and it gives what it has taken and not made good."""
+    """Fence all sites, decide and return None. On failure, lift the fences and return the keys still to copy."""
     fenced: list[str] = []
     written: Written = {}
     is_ready = False
     try:
         for site in (HOME, *move.groups):
-            fenced.append(site)  # First: one whose answer is lost may be fenced, too.
+            fenced.append(site)  # Record it first: a site whose answer is lost may be fenced, too.
             if not (yield Fence(site)):
                 fenced.pop()
                 break
@@ -107,7 +109,7 @@ def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
             if is_ready := _size(written) <= most_keys:
                 yield from _repair(move, written)
     except Error:
-        with suppress(Error):  # The next claim lifts what is left.
+        with suppress(Error):  # The next claim lifts any remaining fences.
             yield from _ask_all(Unfence, fenced)
         raise
     if is_ready:
@@ -118,7 +120,7 @@ def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
 
 
 def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
-    """One that does not answer keeps no other fenced. Raises errors.Error."""
+    """Send a step to every site even if one fails, so that the others do not stay fenced. Raises errors.Error."""
     failure = None
     for site in sites:
         try:
@@ -172,7 +174,7 @@ def _replace_buckets(move: Move, scope: Scope, buckets: Mapping[int, int]) -> St
 
 
 def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
-    """Gives False, and nothing is done, if a site has more rows."""
+    """Copy a scope's rows to the shadows. Return False, without writing, if a site has more than `most_rows`."""
     pieces: list[Any] = []
     for site in move.sources:
         read = yield Read(site, scope, most_rows)
@@ -185,7 +187,7 @@ def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
 
 
 def _filled(buckets: Mapping[int, int], most_rows: int) -> Iterator[tuple[int, ...]]:
-    """The buckets in parts that have so many rows at most, or one bucket."""
+    """Yield batches of buckets with at most `most_rows` rows each, or with a single bucket."""
     part: list[int] = []
     rows = 0
     for bucket, count in buckets.items():

@@ -1,13 +1,14 @@
-"""What is asked of the databases between which rows move, by the task that moves them.
+"""This module defines the steps that a resharding task requests from the databases between which rows move.
 
-A *site* is such a database: that of a group of nodes, or HOME. Beside the tables that are in use it has their
-*shadows*, in which the new layout is built. The rules (`rules.py`) are generators: they yield what is to be asked, and
-get the answer, or have errors.Error raised where they stand.
+A *site* is such a database: a replication group, or HOME. In addition to the live tables it has their *shadows*, in
+which the new layout is built. The functions of `rules.py` are generators that yield a step, and receive its answer or
+an errors.Error.
 
-Each attempt of a task has an epoch, which the home's catalog gives once. A site refuses all but `Swap` from an older
-epoch than it has been claimed for, and all but `Claim` and `Swap` once its primary is another than the one that was
-claimed. An error ends the attempt: what a lost answer has said is never asked again.
-Leaves to others: asking (`mover.py`; in simulations, `tests/simulation/resharding.py`).
+Each attempt of a task has a unique epoch from the metadata group's catalog. A site rejects every step but `Swap` from
+an epoch older than its claim, and every step but `Claim` and `Swap` if its primary has changed since the claim. An
+error ends the attempt, so a step whose answer was lost is never repeated.
+
+`mover.py` performs the steps, or `tests/simulation/resharding.py` in simulations.
 """
 
 from __future__ import annotations
@@ -20,16 +21,16 @@ from ....lazy import dataclass
 Answered = TypeVar("Answered")
 
 Written = Mapping[int, frozenset[Hashable] | None]
-"""By family, the shard keys whose rows may have changed; None for any."""
+"""This maps each family to the shard keys whose rows may have changed. None means any key."""
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """Who takes part. groups: all that have the tables before or after. sources: sites whose rows are read. targets:
-    those whose shadows take rows.
+    """A `Move` lists the participants and parameters of a task.
 
-    families: how many sets of tables there are, each of one table or of those that foreign keys link. piece_rows: so
-    many rows travel at once. bits: of a hash, by which the rows of a family fall into buckets.
+    `groups` store the tables before or after the move. Rows are read from `sources` and written to the shadows of
+    `targets`, `piece_rows` at a time. `families` is the number of table families, each a single table or tables linked
+    by foreign keys. `bits` is the number of hash bits that assign a family's rows to buckets.
     """
 
     groups: tuple[str, ...]
@@ -42,10 +43,10 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """Rows of a family, the same ones in its tables and in their shadows.
+    """A `Scope` selects the same rows in a family's tables and in their shadows.
 
-    keys: their shard keys, by the layout in use; None for any. hashes: the lowest `bits` of the hashes of their
-    identities; without bits, any.
+    `keys` are shard keys of the live layout, or None for any. `hashes` are the lowest `bits` of the rows' identity
+    hashes, and are ignored if `bits` is 0.
     """
 
     family: int
@@ -56,21 +57,21 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """Note the epoch durably, lift a fence, and keep from now on the keys that commits write."""
+    """Record the epoch durably, lift any fence, and start tracking the keys that commits write."""
 
     site: str
 
 
 @dataclass(frozen=True, slots=True)
 class Take:
-    """Gives what was `Written` since this was last asked. All of it can be read."""
+    """Return the keys `Written` since the previous `Take`. All those writes are visible to reads."""
 
     site: str
 
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """Gives the buckets in which sources and shadows differ: by the lowest `bits` of a hash, how many rows each has."""
+    """Return the row count of each bucket (the lowest `bits` of a hash) in which sources and shadows differ."""
 
     scope: Scope
     bits: int
@@ -78,7 +79,7 @@ class Compare:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Gives the rows that are to travel, as a list of pieces; None if they are more than `most_rows`."""
+    """Return the rows to move as a list of pieces, or None if there are more than `most_rows`."""
 
     site: str
     scope: Scope
@@ -87,7 +88,7 @@ class Read:
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """Put those of the pieces that are for this site in the place of what its shadows have, durably."""
+    """Durably replace the scope's rows in the site's shadows with the pieces destined for that site."""
 
     site: str
     scope: Scope
@@ -96,9 +97,9 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """Let nobody use the tables; whether that is done, or a transaction that may write was in the way.
+    """Block all use of the tables. Return False if a transaction that may write prevented that.
 
-    A group's fence is in its log. That of HOME is a lock, and goes with the primary that alone can decide.
+    A group's fence is in its Raft log. HOME's fence is a lock, which is lost with the only primary that could decide.
     """
 
     site: str
@@ -113,24 +114,24 @@ class Unfence:
 
 @dataclass(frozen=True, slots=True)
 class Decide:
-    """Have the home's catalog name the new layout, which nobody can use yet. That takes the place of HOME's fence."""
+    """Record the new layout, not yet usable, in the metadata group's catalog. This supersedes HOME's fence."""
 
 
 @dataclass(frozen=True, slots=True)
 class Swap:
-    """Have the shadows be the tables, without the rows that have left, and lift the fence. Done once for a decision."""
+    """Swap in the shadows, delete the rows that have moved away, and lift the fence, once per decision."""
 
     site: str
 
 
 @dataclass(frozen=True, slots=True)
 class Conclude:
-    """Have the home's catalog say that the new layout can be used."""
+    """Mark the new layout as usable in the metadata group's catalog."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackOff:
-    """Let some time pass, so that whoever has waited at a fence gets on."""
+    """Wait, so that statements that were blocked by a fence can make progress."""
 
 
 Ask = Claim | Take | Compare | Read | Write | Fence | Unfence | Decide | Swap | Conclude | BackOff

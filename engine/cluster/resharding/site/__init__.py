@@ -1,1 +1,1 @@
-"""The part of a resharding task that runs in one database, either the metadata group or a replication group."""
+"""This package is the part of a resharding task that runs at one site: the metadata group or a replication group."""

@@ -1,8 +1,7 @@
-"""Rows are read from the tables of a database, and written into its shadows, each in pieces for one cell.
+"""This module reads rows from a site's tables and writes them to its shadows, in pieces for one cell each.
 
-Promises: a piece has every value as it was. What is written goes into the log as values and no hash of DuckDB's, which
-another version might work out otherwise.
-Leaves to others: which rows (`routes.py`), whether the one who asks may (`requests.py`).
+A piece preserves every value exactly. Writes are logged as values and never use DuckDB's hash function, which may
+differ between versions. `routes.py` selects the rows, and `requests.py` validates the requests.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ _BATCH_ROWS = 122_880
 
 
 class Piece(NamedTuple):
-    """Rows of the table of a leg that have one cell. format, data: as in `Rows`."""
+    """A `Piece` holds rows of one leg's table for one cell. `format` and `data` are as in `Rows`."""
 
     leg: int
     cell: int
@@ -46,8 +45,10 @@ class Piece(NamedTuple):
 
 
 class Cursor(NamedTuple):
-    """Where a copy goes on. part: counts the shards that are done. row: the number of the next one in its shard. end:
-    that at which the rows end that it had at first; -1 if it has not been looked at.
+    """A `Cursor` is the position at which a backfill continues.
+
+    `part` counts the finished shards, and `row` is the next row number in the current one. `end` is where that shard's
+    rows ended when its copy began, or -1 before then.
     """
 
     part: int
@@ -56,8 +57,10 @@ class Cursor(NamedTuple):
 
 
 class Copies:
-    """For one request. live, shadows: by leg; none if they are elsewhere. files: by shard of the shadows, the file of
-    each that is not kept. check: raises unless these are still so.
+    """This class reads and writes rows for one request.
+
+    `live` and `shadows` are indexed by leg, and are empty if this site has none. `files` maps each shadow shard that is
+    not retained to its file. `check` raises if any of these are outdated.
     """
 
     def __init__(
@@ -77,10 +80,10 @@ class Copies:
         self._check = check
 
     def fill(self, number: int, shards: Sequence[int], at: Cursor, rows: int) -> tuple[Cursor, list[Piece]]:
-        """Some rows of shards, from a place in the first on, and where the next ones begin.
+        """Read up to `rows` rows from `shards`, starting at `at`, and return the next cursor and the pieces.
 
-        Small shards go together: what a piece costs is mostly by the files that it is for. A checkpoint may give rows
-        other numbers: some are missed then.
+        Small shards are combined, since the cost depends mostly on the number of destination files. A checkpoint may
+        renumber rows, in which case some are missed.
         """
         leg, (part, row, end) = self._route.legs[number], at
         has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
@@ -104,7 +107,7 @@ class Copies:
         return Cursor(part, row, end), pieces
 
     def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
-        """As `steps.Read`."""
+        """Return the rows of a scope that must move, or None if there are more than `most_rows` (`steps.Read`)."""
         pieces: list[Piece] = []
         limit = "" if most_rows is None else f" LIMIT {most_rows + 1}"
         with self._reading() as connection:
@@ -119,7 +122,7 @@ class Copies:
         return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
 
     def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
-        """Arrow streams of (bucket, rows, digest) for the rows that travel, or for those that have arrived."""
+        """Return Arrow streams of (bucket, rows, digest) for the rows that must move, or for those in the shadows."""
         selects = []
         for number in self._route.families[scope.family]:
             leg = self._route.legs[number]
@@ -138,7 +141,7 @@ class Copies:
             return [one.data for one in rows_of(connection, query, ())]
 
     def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
-        """Put pieces in the place of the rows of a scope, or for None beside what is there. Their cells are shards."""
+        """Replace a scope's rows with `pieces`, or append them if `scope` is None. Their cells are shard numbers."""
         legs = () if scope is None else self._route.families[scope.family]
         if scope is not None and len(legs) == 1:
             self._commit(self._deletes(legs[0], scope), pieces)
@@ -151,9 +154,9 @@ class Copies:
             self._commit([], [piece for piece in pieces if piece.leg == number])
 
     def _travelling(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
-        """FROM and WHERE for the rows that travel. sources: (shard, what is read of it, a condition for it alone).
+        """Return FROM and WHERE for the rows that must move. `sources` holds (shard, relation, condition) triples.
 
-        All else stands there once: DuckDB's parser would take longer than the query.
+        Common conditions appear only once, or DuckDB would take longer to parse the query than to run it.
         """
         is_dealt = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
         listed = _listed(leg) + ", rowid" * is_dealt
@@ -164,14 +167,14 @@ class Copies:
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
 
     def _arrived(self, leg: Leg, scope: Scope) -> str:
-        """The same for the rows of a scope in a shadow, with the number of their file."""
+        """Return FROM and WHERE for a scope's rows in a shadow, with the number of their file."""
         selects = (
             f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
         )
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
 
     def _pieces(self, connection: duck.Connection, number: int, rows: str) -> list[Piece]:
-        """rows: as `_travelling` gives them. Raises errors.Error for one that cannot travel."""
+        """Read `rows` (from `_travelling`) into pieces. Raises errors.Error for a row that cannot move."""
         leg = self._route.legs[number]
         query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
         pieces: list[Piece] = []
@@ -191,7 +194,7 @@ class Copies:
         ]
 
     def _deletes(self, number: int, scope: Scope) -> list[tuple[int, Operation]]:
-        """What takes the rows of a scope out of a shadow, by file; nothing for those that have none."""
+        """Return the DELETEs that remove a scope's rows from a shadow, for each file that may have any."""
         leg = self._route.legs[number]
         routed = leg.routed(scope, self._shadows[number].strategy)
         if routed is not None:
@@ -202,7 +205,7 @@ class Copies:
             ]
         names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
         pairs = list(zip(leg.identity_sql, names, strict=True))
-        # By `=` DuckDB leaves out the parts of a table that have none of the values.
+        # With `=`, DuckDB skips the parts of a table that contain none of the values.
         equals = "=" if set(leg.identity) <= set(leg.table.primary_key) else "IS NOT DISTINCT FROM"
         same = " AND ".join(f"{value} {equals} {name}" for value, name in pairs)
         listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
@@ -235,10 +238,10 @@ class Copies:
 
     @contextmanager
     def _reading(self) -> Iterator[duck.Connection]:
-        """A connection that sees all that is committed, as of one moment."""
+        """Yield a connection with a consistent snapshot of all commits."""
         with self._context.connections.reader(None) as connection:
             settings.settle(connection)
-            # It has no views of texts and blobs, of which Arrow cannot pick rows inside of lists, structs or JSON.
+            # This version has no string or binary views, which Arrow cannot filter inside lists, structs or JSON.
             duck.execute(connection, "SET SESSION arrow_output_version = '1.0'")
             self._context.connections.snapshots.begin_snapshot(connection)
             yield connection
@@ -251,12 +254,12 @@ def writing(
     check: Callable[[], object] | None = None,
     tables: Sequence[Table] = (),
 ) -> Iterator[dict[int, ShardWriter]]:
-    """Writers whose commit no failover loses. check: is called when no DDL can change `tables` any more."""
+    """Yield writers whose commit survives any failover. `check` is called once `tables` are locked against DDL."""
     transactions = context.connections.transactions
     with transactions.changing("") as transaction:
         transaction.modes.add(ON_MOST_NODES)
         transaction.is_counted = False
-        transaction.is_decided = True  # No query sees it, so none needs it to wait.
+        transaction.is_decided = True  # No query sees these writes, so snapshots need not pause them.
         if check is not None:
             transactions.lock_tables(lambda: Uses(read={table.key for table in tables}))
             check()
@@ -267,7 +270,7 @@ def writing(
 def run_on(
     context: Context, writers: Mapping[int, ShardWriter], operations: Sequence[tuple[int, Operation]]
 ) -> None:
-    """Run operations, each in its file, as the log will. Raises errors.Error."""
+    """Apply and log operations, each in its file, as WAL replay would. Raises errors.Error."""
     deviating = context.connections.transactions.deviating()
     for file, operation in operations:
         writers[file].keyed.apply(operation, deviating)
@@ -275,7 +278,7 @@ def run_on(
 
 
 def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.RecordBatch]]:
-    """The rows of a query by the number in its last column, without that. Raises errors.Error."""
+    """Partition a query's rows by their last column, which is removed. Raises errors.Error."""
     found: dict[int, list[pa.RecordBatch]] = {}
     for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
         if batch.num_rows:

@@ -1,6 +1,6 @@
-"""Conditions for the rows that have some shard keys, which are given as locks have them: in their canonical forms.
+"""This module builds SQL conditions that match exactly the rows with given shard keys.
 
-Promises: a condition holds for just the rows whose keys have these forms.
+The keys are in the canonical form that locks use.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _INTEGERS = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
 
 
 def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
-    """Whether there are such conditions. What stands for rows without a key says nothing of them."""
+    """Return whether `keys` can be expressed as a condition. That is never so for a table without a shard key."""
     if not table.shard_key:
         return False
     try:
@@ -34,7 +34,9 @@ def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
 
 
 def joined(table: Table, keys: Collection[Hashable]) -> str:
-    """One that DuckDB runs as a join: 8,000 keys take as long as 1,000 in a list, which it copies for each shard."""
+    """Return a condition that DuckDB runs as a join. 8,000 keys then take as long as 1,000 in an IN list, which DuckDB
+    copies for each shard.
+    """
     literals, kind = _literals(table, _values(table, keys)), table.strategy.key[0].type
     firsts = f"[{_firsts(literals)}]"
     if _INTEGERS.fullmatch(kind):
@@ -43,7 +45,7 @@ def joined(table: Table, keys: Collection[Hashable]) -> str:
 
 
 def by_shard(table: Table, keys: Collection[Hashable], strategy: Strategy) -> dict[int, str] | None:
-    """Lists, for those shards of a strategy that can have such rows; None if it places them by other columns."""
+    """Return an IN-list condition for each shard that may have `keys`, or None if `strategy` uses other columns."""
     names = [column.name for column in strategy.key]
     if not set(names) <= set(table.shard_key) or (not names and strategy.shard_count > 1):
         return None
@@ -57,7 +59,7 @@ def by_shard(table: Table, keys: Collection[Hashable], strategy: Strategy) -> di
 
 
 def in_shards(table: Table, keys: Collection[Hashable], shards: Collection[int]) -> tuple[Hashable, ...]:
-    """Those that the table has in these shards, if at all."""
+    """Return the keys that belong to the given shards of `table`."""
     found = []
     for key, values in zip(keys, _values(table, keys), strict=True):
         with suppress(NoShardError):
@@ -75,7 +77,7 @@ def _values(table: Table, keys: Collection[Hashable]) -> list[Sequence[Value]]:
 
 
 def _literals(table: Table, keys: Sequence[Sequence[Value]]) -> list[list[str]]:
-    """A number stands as it is: a statement may have named one that is out of its column's range."""
+    """Return keys as SQL literals. Integers are not cast, since a statement may have used an out-of-range value."""
     types = [(kind, _INTEGERS.fullmatch(kind.name) is not None) for kind in types_of(table.strategy.key)]
     return [
         [
@@ -91,7 +93,7 @@ def _firsts(literals: Sequence[Sequence[str]]) -> str:
 
 
 def _condition(table: Table, literals: Sequence[Sequence[str]], firsts: str) -> str:
-    """firsts: what gives the values of the key's first column."""
+    """Return the condition for these keys. `firsts` is a list or query of the first key column's values."""
     key = table.strategy.key
     columns = [
         kind.comparable_sql(quote_identifier(column.name))

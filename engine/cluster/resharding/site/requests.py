@@ -1,11 +1,10 @@
-"""What a task asks of a database, and whether it may: `RESHARD STEP ?`, whose parameter and answer are packed values.
+"""This module validates and serves a task's requests at a site: `RESHARD STEP ?`, with serialized values.
 
-    asked       name of a method of `Site`, task, epoch, its arguments…
-    answered    what it gives, the seconds of processor time that it has taken, whether clients are at work, the
-                share of its processors that is idle
+    request     name of a `Site` method, task, epoch, arguments…
+    response    result, CPU seconds used, whether clients are active, idle share of the CPU
 
-Promises: as `protocol/steps.py` says of sites. The requests of one task are served one at a time.
-Leaves to others: sending them (`sites.py`), rows (`copies.py`), files and the catalog (`shadows.py`).
+It provides the guarantees in `protocol/steps.py`, and serves each task's requests one at a time. `sites.py` sends them,
+`copies.py` moves the rows, and `shadows.py` manages files and the catalog.
 """
 
 from __future__ import annotations
@@ -48,12 +47,12 @@ if TYPE_CHECKING:
 
 STEP = "RESHARD STEP ?"
 _AT_WORK_S = 1.0
-"""A client whose last statement is younger counts as being at work."""
+"""A client counts as active for this long after its last statement."""
 _LEFT_BYTES = 1 << 20
-"""A checkpoint takes up to 20 ms for so much."""
+"""Up to this much WAL is left for a later checkpoint, which takes at most 20 ms for it."""
 _PROCESSORS = ProcessorRoom()
 _FOR_CLIENTS = ("describe", "count", "legacy")
-"""What a node asks a group in the name of a client, to find out what a statement means."""
+"""A node may send these requests to a group on behalf of a client, to plan a statement."""
 _ABOUT_ROWS = re.compile(
     r"\s*(?:select|from|with|insert|update|delete|merge\s+into|copy|execute|commit)\b", re.IGNORECASE
 )
@@ -61,7 +60,7 @@ _ABOUT_ROWS = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class _Claim:
-    """versions: of the tables in use when it was made."""
+    """This is an attempt's claim on a site. `versions` are those of the live tables at the time of the claim."""
 
     epoch: int
     route: Route
@@ -70,7 +69,7 @@ class _Claim:
 
 
 class Claims:
-    """Those that this process has taken for a database, by task."""
+    """This class holds a database's claims in this process, by task."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self.by_task: dict[int, _Claim] = {}
@@ -78,14 +77,14 @@ class Claims:
 
 
 def packed(value: Any) -> bytes:
-    """Plain values as bytes."""
+    """Serialize plain values to bytes."""
     parts: list[bytes] = []
     write_value(parts, value)
     return b"".join(parts)
 
 
 def serve(context: Context, parameters: Parameters) -> Result:
-    """Run the statement. Raises errors.Error."""
+    """Run a RESHARD STEP statement. Raises errors.Error."""
     request = parameters[0] if isinstance(parameters, Sequence) and parameters else None
     gateway, client = context.gateway, context.client
     is_group = gateway.cluster is not None and gateway.groups is None and bool(client.node)
@@ -119,12 +118,12 @@ def _has_clients_at_work(gateway: Gateway) -> bool:
 
 
 def _is_work(statement: str) -> bool:
-    """Whether it is about rows. Who watches a task, or waits for it, must not make it rest."""
+    """Return whether a statement uses table rows. Monitoring or waiting for a task must not throttle it."""
     return _ABOUT_ROWS.match(statement) is not None and "duckraft." not in statement
 
 
 class Site:
-    """A database, for one request of a task. All methods raise errors.Error."""
+    """A `Site` serves one request of a task in this database. All methods raise errors.Error."""
 
     def __init__(self, context: Context, task: int, epoch: int) -> None:
         self._context = context
@@ -134,7 +133,7 @@ class Site:
         self._epoch = epoch
 
     def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
-        """The blueprints of tables, packed."""
+        """Return the serialized blueprints of tables."""
         with self._gateway.asking(about_rows=False) as connection:
             tables = self._tables(names)
             for table in tables:
@@ -149,7 +148,7 @@ class Site:
     def count(
         self, names: Sequence[TableKey], places: Sequence[str]
     ) -> list[tuple[int, int | None, int, int]]:
-        """(shard here, place, rows, bytes) for the rows of tables. places: for each table, the expression."""
+        """Return (local shard, new place, rows, bytes) counts. `places` holds each table's placement expression."""
         found = []
         statistics = self._gateway.statistics
         with self._context.connections.reader(None) as connection:
@@ -173,7 +172,7 @@ class Site:
         blueprints: Sequence[Any],
         is_group: bool,
     ) -> None:
-        """Make shadows. tables: as JSON; this database finds files for those without. kept: as `shadows.placed`."""
+        """Create shadows from `tables` (JSON), choosing files if they have none. See `shadows.placed` for `kept`."""
         gateway, made = self._gateway, [table_from_json(table) for table in tables]
         with shadows.changing_catalog(gateway):
             self._check_may_make()
@@ -187,13 +186,13 @@ class Site:
             shadows.make(self._context, shadow, stored, is_group=is_group)
 
     def keep(self, names: tuple[TableKey, ...]) -> None:
-        """Take part with tables that are their own shadows: a group that is kept."""
+        """Join a task as a retained group, whose tables are their own shadows."""
         with shadows.changing_catalog(self._gateway):
             self._check_may_make()
             self._keep(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
 
     def claim(self, packed_route: tuple[Any, ...]) -> None:
-        """As `steps.Claim`."""
+        """Record the epoch, lift any fence, and start tracking written keys (`steps.Claim`)."""
         route = Route.unpacked(packed_route)
         with shadows.changing_catalog(self._gateway):
             shadow = self._shadow()
@@ -205,13 +204,14 @@ class Site:
                 for number, legs in enumerate(route.families)
                 for leg in legs
             }
-            # First: if this process is not the primary all along, the catalog is not saved or the watch is ended.
+            # Begin the watch first: if this process loses leadership, either the catalog is not saved or the watch
+            # ends.
             watch = self._gateway.transactions.watches.begin(families if route.stays else {})
             self._claims[self._task] = _Claim(self._epoch, route, watch, self._versions())
             self._keep(replace(shadow, epoch=self._epoch, is_closed=False))
 
     def take(self) -> dict[int, list[Hashable] | None]:
-        """As `steps.Take`."""
+        """Return the keys written since the previous call, by family (`steps.Take`)."""
         claim = self.check()
         tables = [claim.route.legs[legs[0]].table for legs in claim.route.families]
         return {
@@ -222,46 +222,49 @@ class Site:
     def fill(
         self, leg: int, shards: Sequence[int], at: tuple[int, int, int], rows: int
     ) -> tuple[tuple[int, ...], list[tuple[Any, ...]]]:
-        """As `Copies.fill`."""
+        """Read the next rows of the backfill (`Copies.fill`)."""
         following, pieces = self._copies().fill(leg, shards, Cursor(*at), rows)
         return tuple(following), list(map(tuple, pieces))
 
     def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
-        """Write what `fill` has given, unless a legacy key refuses it. Comparing finds missing and repeated rows."""
+        """Append pieces from `fill`, unless a legacy key rejects them.
+
+        The comparison finds missing and duplicate rows.
+        """
         with suppress(IntegrityError):
             self._copies().write(None, [Piece(*piece) for piece in pieces])
 
     def checkpoint(self) -> None:
-        """Bring what was added into the files, if it is much: behind the switch, commits would wait for that."""
+        """Checkpoint shadow files that have much WAL, so that commits need not wait for that after the switch."""
         self.check()
         for file in shadows.own_files(self._gateway.catalog, self._shadow().tables[0]).values():
             store = self._gateway.transactions.stores[file]
             if store.log is not None and store.log.size_bytes > _LEFT_BYTES:
-                with suppress(Error):  # The log has it all the same.
+                with suppress(Error):  # The rows are still in the WAL.
                     store.checkpoint()
 
     def digests(self, scope: tuple[Any, ...], bits: int, of_shadows: bool) -> list[bytes]:
-        """As `Copies.digests`."""
+        """Return the per-bucket digests of a scope (`Copies.digests`)."""
         return self._copies().digests(Scope(*scope), bits, of_shadows=of_shadows)
 
     def read(self, scope: tuple[Any, ...], most_rows: int | None) -> list[tuple[Any, ...]] | None:
-        """As `steps.Read`."""
+        """Return the rows of a scope that must move, or None if there are too many (`steps.Read`)."""
         pieces = self._copies().read(Scope(*scope), most_rows)
         return None if pieces is None else list(map(tuple, pieces))
 
     def write(self, scope: tuple[Any, ...], pieces: Sequence[tuple[Any, ...]]) -> None:
-        """As `steps.Write`."""
+        """Replace a scope's rows in the shadows (`steps.Write`)."""
         self._copies().write(Scope(*scope), [Piece(*piece) for piece in pieces])
 
     def fence(self, timeout_s: float) -> str:
-        """As `steps.Fence`; gives who was in the way, or an empty text."""
+        """Try to fence the tables (`steps.Fence`). Return a description of the blocker, or "" on success."""
         with shadows.changing_catalog(self._gateway):
             if self._gateway.catalog.uncommitted is not None:
                 return "a transaction has uncommitted DDL"
             return self._alone(timeout_s, self.close)
 
     def drain(self, timeout_s: float) -> str:
-        """Wait for the transactions that are open now, and set no fence. Gives the same as `fence`."""
+        """Wait for the currently open transactions without setting a fence. The result is as for `fence`."""
         return self._alone(timeout_s, lambda: None)
 
     def _alone(self, timeout_s: float, work: Callable[[], None]) -> str:
@@ -277,13 +280,13 @@ class Site:
         return ""
 
     def close(self) -> None:
-        """Have statements about the tables wait that begin from now on."""
+        """Make new statements on the tables wait."""
         with shadows.changing_catalog(self._gateway):
             self.check()
             self._keep(replace(self._shadow(), is_closed=True))
 
     def unfence(self) -> None:
-        """As `steps.Unfence`."""
+        """Lift the fence, if there is one (`steps.Unfence`)."""
         with shadows.changing_catalog(self._gateway):
             shadow = self._shadow()
             if shadow.epoch != self._epoch:
@@ -291,7 +294,10 @@ class Site:
             self._keep(replace(shadow, is_closed=False))
 
     def swap(self, switch: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
-        """As `steps.Swap`. switch: the number of the decision. trims: as `shadows.open_swapped`."""
+        """Swap in the shadows for the decision numbered `switch` (`steps.Swap`).
+
+        See `shadows.open_swapped` for `trims`.
+        """
         gateway = self._gateway
         with shadows.changing_catalog(gateway):
             before = gateway.catalog
@@ -305,12 +311,12 @@ class Site:
                 shadows.show(gateway, before, shadow)
                 if not has_more:
                     return
-            elif not shadow.is_closed or shadow.epoch > self._epoch:  # That may be the fence of the way back.
+            elif not shadow.is_closed or shadow.epoch > self._epoch:  # This fence may belong to a reversal.
                 return
         shadows.open_swapped(self._context, self._task, trims)
 
     def drop(self) -> None:
-        """Take the shadows away, and make none for this epoch or an older one."""
+        """Drop the shadows, and refuse to create any for this epoch or an older one."""
         shadow = self._gateway.catalog.resharding.shadow(self._task)
         if shadow is not None and shadow.epoch > self._epoch:
             raise _superseded()
@@ -318,7 +324,7 @@ class Site:
         shadows.drop(self._context, self._task, self._epoch)
 
     def check(self) -> _Claim:
-        """The claim of this epoch, if nothing can have passed it by."""
+        """Return this epoch's claim. Raise an error if it was superseded, may have missed writes, or predates DDL."""
         claim = self._claims.get(self._task)
         if claim is None or claim.epoch != self._epoch or not claim.watch.is_whole:
             raise _superseded()

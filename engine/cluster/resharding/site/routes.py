@@ -1,10 +1,10 @@
-"""Which rows of a database travel, and where to; and the SQL that finds them.
+"""This module generates the SQL that finds which of a site's rows must move, and where to.
 
-A *place* is a shard of the new layout in the home database, or one of its groups. A group cuts its rows into shards
-once more, so a row's *cell* is its place times the shards of each, plus its shard there.
-Promises: a scope means the same rows in a table and in its shadow, in whichever database. Rows that differ in any bit
-have another digest, but for one chance in 2^64.
-Leaves to others: the route itself (`planning.py`), running these texts (`copies.py`).
+A *place* is a local shard or a group of the new layout. A group shards its rows again, so a row's *cell* is its place
+times the shards per place, plus its shard there.
+
+A scope selects the same rows in a table and in its shadow, at any site. Rows that differ in any bit have different
+digests, except with probability 2^-64. `planning.py` builds the route, and `copies.py` runs the SQL.
 """
 
 from __future__ import annotations
@@ -26,27 +26,27 @@ if TYPE_CHECKING:
     from ..protocol.steps import Scope
 
 NO_PLACE, KEPT_PLACE = -1, -2
-"""Cells of rows that cannot travel: the new layout has no shard for them, or the plan did not foresee them."""
+"""These cells mark rows that cannot move: the new layout has no shard for them, or the plan did not foresee them."""
 
 STAYS = '"duckraft stays"'
-"""The place that the shard of a row goes on being; NULL if it is written anew."""
+"""This column holds the new place of a row's shard if that is retained, and NULL if it is rewritten."""
 
 _LISTED_KEYS = 1024
-"""More are found faster by a join."""
+"""For more keys than this, a join is faster than an IN list."""
 _HASHED_WHOLE = re.compile(
     r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|BOOLEAN|BLOB|DATE|TIME|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?"
     r"|DECIMAL\((?:\d|1[0-8]),\d+\)"
 )
-"""Types whose hash tells all values apart. That of wider numbers takes -1 for 0, that of floats -0.0."""
+"""DuckDB's hash distinguishes all values of these types. It confuses -1 with 0 in wider numbers, and -0.0 with 0.0."""
 
 
 @dataclass(frozen=True, slots=True)
 class Leg:
-    """One table of a route.
+    """A `Leg` is one table of a route.
 
-    table: with the strategy in use. stored: the names of the columns that are not generated. identity: those by which
-    rows fall into buckets: rows that a constraint relates to each other have the same values there. place_sql,
-    shard_sql: expressions over its columns; the first is NULL for a row without a place.
+    `table` has the live strategy, and `stored` names its non-generated columns. The `identity` columns assign rows to
+    buckets, and are equal in rows that a constraint relates to each other. `place_sql` and `shard_sql` are expressions
+    over the columns; `place_sql` is NULL for a row without a place.
     """
 
     table: Table
@@ -56,41 +56,41 @@ class Leg:
     shard_sql: str
 
     def columns(self, names: Collection[str]) -> list[Column]:
-        """Those of these names, in the order of the table."""
+        """Return the columns with these names, in table order."""
         return [column for column in self.table.columns if column.name in names]
 
     @property
     def identity_sql(self) -> list[str]:
-        """Values that are equal just if their hashes are, and that Arrow carries."""
+        """Return identity expressions that Arrow can carry, and that are equal exactly if their hashes are."""
         return [_exact(column, _as_equal(column)) for column in self.columns(self.identity)]
 
     @property
     def digest_sql(self) -> str:
-        """A UBIGINT for all that a row has."""
+        """Return an expression for a UBIGINT digest of a whole row."""
         columns = self.columns(self.stored)
         values = [_exact(column, quote_identifier(column.name)) for column in columns]
         unions = (column for column in columns if re.fullmatch(r"UNION\(.*\)", column.type))
         values += [f"system.main.union_tag({quote_identifier(column.name)})" for column in unions]
-        # Twice, or values that change places between two rows could leave the sum as it is.
+        # Hash twice, or swapping values between two rows could leave the sum unchanged.
         return f"system.main.hash(system.main.hash({', '.join(values)}))"
 
     def bucket_sql(self, bits: int) -> str:
-        """The lowest bits of the hash of a row's identity."""
+        """Return an expression for the lowest `bits` of a row's identity hash."""
         return f"(system.main.hash({', '.join(self.identity_sql)}) & {(1 << bits) - 1}::UBIGINT)"
 
     def within(self, scope: Scope) -> str:
-        """The condition for the rows of a scope, for which all rows are looked at."""
+        """Return a condition that selects a scope's rows by a full scan."""
         conditions = [] if scope.keys is None else [keys.joined(self.table, scope.keys)]
         if scope.bits:
-            # DuckDB reads a list that is written as a text many times faster than so many literals.
+            # DuckDB parses a list in a string many times faster than the same number of literals.
             listed = f"SELECT unnest('[{','.join(map(str, scope.hashes))}]'::UBIGINT[])"
             conditions.append(f"{self.bucket_sql(scope.bits)} IN ({listed})")
         return " AND ".join(conditions) or "true"
 
     def routed(self, scope: Scope, strategy: Strategy) -> dict[int, str] | None:
-        """For each shard of a strategy that can have rows of a scope, a condition by which an index finds them.
+        """Return an indexable condition for each shard of `strategy` that may have rows of a scope.
 
-        None if the scope is none of few keys, or if these do not tell the shard.
+        Return None unless the scope consists of a few keys that determine the shard.
         """
         if scope.keys is None or scope.bits or len(scope.keys) > _LISTED_KEYS:
             return None
@@ -99,11 +99,13 @@ class Leg:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """What one database must know of a task.
+    """A `Route` is what one site must know about a task.
 
-    legs: the tables, those first to which others refer. families: the numbers of the legs that foreign keys link, in
-    that order. shards: of each place. kept: the places that get no rows. stays: for each shard of the tables here, the
-    place that it goes on being, if it does. trimmed: those of these places that rows may leave.
+    - `legs` are the tables, with referenced tables first.
+    - `families` groups the numbers of the legs that foreign keys link, in the same order.
+    - `shards` is the number of shards per place.
+    - `kept` lists the retained places, which receive no rows, and `trimmed` those of them that may lose rows.
+    - `stays` has the new place of each local shard that is retained, or None.
     """
 
     legs: tuple[Leg, ...]
@@ -114,15 +116,15 @@ class Route:
     trimmed: tuple[int, ...]
 
     def stays_sql(self, shard: int) -> str:
-        """The column `STAYS` of the rows of a shard here."""
+        """Return the `STAYS` select item for the rows of a local shard."""
         return f"{'NULL' if self.stays[shard] is None else self.stays[shard]}::INTEGER AS {STAYS}"
 
     def travels_sql(self, leg: Leg) -> str:
-        """The condition for rows that do not stay."""
+        """Return the condition for rows that must move."""
         return f"({STAYS} IS NULL OR {leg.place_sql} IS DISTINCT FROM {STAYS})" if self.kept else "true"
 
     def cell_sql(self, leg: Leg) -> str:
-        """The cell of such a row."""
+        """Return an expression for the cell of a row that must move."""
         cell = f"{leg.place_sql} * {self.shards} + {leg.shard_sql}"
         if self.kept:
             whole = [place for place in self.kept if place not in self.trimmed]
@@ -131,7 +133,7 @@ class Route:
         return f"coalesce({cell}, {NO_PLACE})::INTEGER"
 
     def packed(self) -> tuple[Any, ...]:
-        """It as plain values."""
+        """Return the route as a tuple of serializable values."""
         legs = [
             (table_to_json(one.table), one.stored, one.identity, one.place_sql, one.shard_sql)
             for one in self.legs
@@ -140,19 +142,19 @@ class Route:
 
     @classmethod
     def unpacked(cls, values: tuple[Any, ...]) -> Route:
-        """What `packed` was called on."""
+        """Rebuild a route from the output of `packed`."""
         return cls(tuple(Leg(table_from_json(table), *rest) for table, *rest in values[0]), *values[1:])
 
 
 def outdated(why: str) -> OperationalError:
-    """That the shadows are of no use, and the task must be planned anew."""
+    """Return the error that reports unusable shadows, after which the task is replanned."""
     return OperationalError(f"the plan of the task is out of date: {why}", sqlstate="55000").because(
         Reason.OUTDATED_TASK
     )
 
 
 def placeless(table: Table) -> NoShardError:
-    """That a layout cannot be."""
+    """Return the error for rows that have no shard in the new layout."""
     return NoShardError(
         f'table "{table.name}" has rows that do not belong to any shard of the new layout',
         hint="Add a final MAXVALUE range or a DEFAULT SHARD, or delete these rows. The table was not changed.",
@@ -160,7 +162,7 @@ def placeless(table: Table) -> NoShardError:
 
 
 def is_outdated(error: Error) -> bool:
-    """Whether `outdated` has made an error, in whichever database."""
+    """Return whether an error was created by `outdated`, at any site."""
     return error.reason_code is Reason.OUTDATED_TASK
 
 
@@ -169,7 +171,7 @@ def _listed(places: Collection[int]) -> str:
 
 
 def _as_equal(column: Column) -> str:
-    """Of values that DuckDB takes for equal, a table and its replica may have others (`storage/checksum.py`)."""
+    """Normalize values that DuckDB treats as equal, since replicas may store different ones (`storage/checksum.py`)."""
     name = quote_identifier(column.name)
     if column.type in ("FLOAT", "DOUBLE"):
         return f"({name} + 0)"

@@ -1,10 +1,10 @@
-"""Shadows are made, take the place of their tables, and are dropped.
+"""This module creates shadows, swaps them with their tables, and drops them.
 
 A shadow has its table's name, in other files. So its indexes keep their names, its foreign keys find their parents, and
-the switch renames nothing: it is one change of the catalog.
-Promises: the catalog names a shadow before any file has it, and until none has. No file of a table that is in use is
-ever dropped here. All functions can be called again after an error, or a crash.
-Leaves to others: who may ask for it (`requests.py`).
+the switch renames nothing: it is a single catalog change.
+
+The catalog lists a shadow for as long as any file may contain it. Live tables are never dropped here. All functions can
+be retried after an error or a crash. `requests.py` validates the requests.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 
 @contextmanager
 def changing_catalog(gateway: Gateway) -> Iterator[None]:
-    """While the catalog changes and no rows do, so that statistics stay."""
+    """Hold the write lock for a catalog change that modifies no rows, so that statistics remain valid."""
     with gateway.write_lock, gateway.versions.changing(()):
         yield
 
 
 def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None:
-    """Change what the catalog has of tasks and shadows. amended: may raise. Raises errors.Error."""
+    """Apply `amended`, which may raise, to the catalog's tasks and shadows. Raises errors.Error."""
     with changing_catalog(gateway):
         after = amended(gateway.catalog.resharding)
         if after != gateway.catalog.resharding:
@@ -47,12 +47,12 @@ def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None
 
 
 def live_tables(catalog: Catalog, shadow: Shadow) -> list[Table]:
-    """The tables of a task that this database has in use: all, or none."""
+    """Return a task's live tables in this database, which has either all of them or none."""
     return [table for name in shadow.names if (table := catalog.table(*name)) is not None]
 
 
 def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
-    """By shard of a shadow, its file, but for those that its table has."""
+    """Map a shadow's shards to their files, omitting files that the live table uses."""
     live = catalog.tables.get(table.key)
     return {
         shard: file
@@ -62,7 +62,7 @@ def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
 
 
 def placed(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -> tuple[int, ...]:
-    """The files for shadows that have none yet. kept: by shard of theirs, that of the tables whose file it keeps."""
+    """Choose the files for new shadows. `kept` maps a shadow shard to the live shard whose file it retains."""
     strategy = tables[0].strategy
     live = [found for table in tables if (found := catalog.tables.get(table.key)) is not None]
     taken = {file for table in live for file in table.placements} | catalog.hiding_files
@@ -92,11 +92,12 @@ def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: 
 
 
 def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, is_group: bool) -> None:
-    """Have the catalog name a shadow, and its files have it. The caller holds the write lock. Raises errors.Error."""
+    """Add a shadow to the catalog and create its tables. The caller holds the write lock. Raises errors.Error."""
     gateway = context.gateway
     files = sorted(own_files(gateway.catalog, shadow.tables[0]).values()) if shadow.tables else []
     for file in files:
-        gateway.shard_files.ensure([file])  # One at a time: a replica replays nothing while it makes them.
+        # Create them one at a time, since a replica pauses replay meanwhile.
+        gateway.shard_files.ensure([file])
     amend(gateway, lambda resharding: resharding.with_shadow(shadow))
     operations = []
     for file in files:
@@ -111,7 +112,7 @@ def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, i
 
 
 def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -> Catalog:
-    """The catalog in which a shadow and its tables have changed places."""
+    """Return the catalog with a shadow and its live tables swapped."""
     before, live = catalog, live_tables(catalog, shadow)
     resharding = catalog.resharding.with_shadow(
         replace(shadow, tables=tuple(live), switch=switch, is_closed=is_closed)
@@ -130,7 +131,7 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
 
 
 def show(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
-    """Have the views be those of the catalog in force, which `swapped` has made. Raises errors.Error."""
+    """Update the gateway's views after the catalog from `swapped` has been published. Raises errors.Error."""
     after = gateway.catalog
     for name in shadow.names:
         if name in before.tables and name not in after.tables:
@@ -143,9 +144,9 @@ def show(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
 
 
 def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
-    """Take away what must not be seen behind a switch, and open the tables. Raises errors.Error.
+    """Remove the data that must not be visible after a switch, and open the tables. Raises errors.Error.
 
-    trims: shards that were kept, or None for all, each with the conditions for the rows that have left it, by table.
+    `trims` pairs each retained shard (None for all) with a condition per table for the rows that have moved away.
     """
     gateway = context.gateway
     shadow = gateway.catalog.resharding.shadow(task)
@@ -162,7 +163,7 @@ def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, 
             run_on(context, writers, deletes)
     with changing_catalog(gateway):
         if live and live[0].placements == (REFERENCE_SHARD,):
-            _drop_files(context, shadow)  # On its shards the old side would come first in the search path.
+            _drop_files(context, shadow)  # On its shards, the old table would come first in the search path.
         catalog = gateway.catalog
         resharding = catalog.resharding.with_shadow(replace(shadow, is_closed=False))
         for table in live:
@@ -171,7 +172,7 @@ def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, 
 
 
 def drop(context: Context, task: int, epoch: int) -> None:
-    """Take a shadow away, if there is one, and its fence with it. Raises errors.Error."""
+    """Drop a task's shadow, if it has one, together with its fence. Raises errors.Error."""
     gateway = context.gateway
     with changing_catalog(gateway):
         shadow = gateway.catalog.resharding.shadow(task)
@@ -180,7 +181,7 @@ def drop(context: Context, task: int, epoch: int) -> None:
         amend(gateway, lambda resharding: resharding.without_shadow(task, epoch))
     used = {file for table in gateway.catalog.tables.values() for file in table.placements}
     for file in {file for table in (shadow.tables if shadow else ()) for file in table.placements} - used:
-        with suppress(Error):  # Nothing else would write it, and give its room on the disk back.
+        with suppress(Error):  # Nothing else would checkpoint this file and free its disk space.
             gateway.transactions.stores[file].checkpoint()
 
 

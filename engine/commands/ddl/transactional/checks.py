@@ -1,8 +1,7 @@
-"""What rows have passed once, and would not pass again when their table is restored.
+"""This module finds constraints that existing rows once passed, but would fail if their table were restored.
 
-DuckDB looks at a row when it comes, by the settings of that session, and by what macros mean then. An UPDATE does not
-work out generated columns; an INSERT does.
-Leaves to others: what to do about them (`images.py`).
+DuckDB checks a row when it is written, with the settings and macros of that time. An UPDATE does not evaluate generated
+columns, whereas an INSERT does. `images.py` acts on the findings.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ from ....types import quote_identifier
 from ..blueprints import Blueprint
 
 _IS_WORKED_OUT = "system.main.hash({0}) = system.main.hash([{0}][1])"
-"""True of any value, which DuckDB cannot tell without it."""
+"""This is true for any value, but forces DuckDB to evaluate it."""
 
 
 def failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
-    """Such CHECK constraints, as the blueprint has them. rows_on: names the rows on a shard. Raises errors.Error."""
+    """Return the blueprint's CHECKs that some row fails. `rows_on` names a shard's table. Raises errors.Error."""
     text, homes = blueprint.columns_sql.removesuffix(")"), blueprint.table.homes
     items = (item for item in items_of(significant(text)) if item[0].upper == "CHECK")
     checks = (text[item[0].start : item[-1].end] for item in items)
@@ -32,7 +31,7 @@ def failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[in
 
 
 def failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
-    """The same of generated columns."""
+    """Return the generated columns that cannot be evaluated for some row."""
     homes = blueprint.table.homes
     return [
         name

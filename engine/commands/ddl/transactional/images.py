@@ -1,9 +1,10 @@
-"""Images of tables: what makes one again as it was, taken before a transaction changes it.
+"""This module takes before-images of tables, from which a transaction's DDL can be rolled back.
 
-An image is a blueprint and, once the table is about to lose rows or values, a copy of them beside it on each shard.
-Promises: of a table that could not be made again no image is taken. A copy is on the shards before the catalog names
-it; one that the catalog does not name is dropped when the transaction ends.
-Leaves to others: which tables a statement changes (`reach.py`), when they are restored (`rollback.py`).
+An image is a blueprint plus, once the table is about to lose rows or values, a copy of its rows on each shard. Taking
+an image fails if the table could not be restored from it. A copy exists on the shards before the catalog refers to it,
+and unreferenced copies are dropped when the transaction ends.
+
+`reach.py` finds the tables that a statement changes, and `rollback.py` restores them.
 """
 
 from __future__ import annotations
@@ -36,9 +37,9 @@ _TRIAL = "duckraft_trial"
 def with_images(
     gateway: Gateway, uncommitted: Uncommitted, tables: Iterable[Table], *, with_rows: bool
 ) -> Uncommitted:
-    """What is uncommitted, with what it takes to restore these tables; copies are made for that.
+    """Return `uncommitted` with images of `tables` added, copying rows where necessary.
 
-    with_rows: they are about to lose rows or values. The caller holds the write lock. Raises errors.Error.
+    `with_rows` means that they are about to lose rows or values. The caller holds the write lock. Raises errors.Error.
     """
     waiting, seen = [(table, with_rows) for table in tables], set()
     while waiting:
@@ -51,7 +52,7 @@ def with_images(
             blueprint, linked = _taken(gateway, table)
             image = Image(table.schema, table.name, json.dumps(blueprint.packed()))
             uncommitted = uncommitted.with_last(replace(level, images=(*level.images, image)))
-            # DuckDB drops no table to which its own foreign keys refer: these are restored together.
+            # DuckDB cannot drop a table that its own foreign keys reference, so linked tables are restored together.
             waiting += [(other, True) for other in linked]
             needs_copy = needs_copy or bool(linked)
         if needs_copy:
@@ -60,7 +61,7 @@ def with_images(
 
 
 def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncommitted:
-    """The same, with the rows of a table copied if an image still relies on the table for them."""
+    """Copy a table's rows if an image still relies on the live table for them, and return the updated `uncommitted`."""
     images = list(uncommitted.all_images())
     relying = [image for image in images if image.key == table.key and not image.copy]
     if not relying:
@@ -75,7 +76,7 @@ def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncom
 
 
 def is_as_taken(gateway: Gateway, image: Image, table: Table) -> bool:
-    """Whether a table is as its image shows it, so that nothing has to be restored."""
+    """Return whether a table still matches its image, so that it need not be restored."""
     if image.copy:
         return False
     with gateway.asking() as connection:
@@ -83,7 +84,7 @@ def is_as_taken(gateway: Gateway, image: Image, table: Table) -> bool:
 
 
 def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
-    """(shard, statement) pairs that make tables again, none of which is there, and fill them from their copies."""
+    """Yield (shard, statement) pairs that recreate dropped tables from their images and copies."""
     blueprints = {image.key: (_blueprint(image), image.copy) for image in images}
     parents: dict[Key, set[Key]] = {
         key: {(key[0], parent) for parent in blueprint.parents} & blueprints.keys()
@@ -104,7 +105,7 @@ def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int
 
 
 def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Blueprint:
-    """The rows count for more than a CHECK that they fail by now, as they may if the server has another time zone."""
+    """Disable any CHECK that the copied rows now fail, as after a time zone change, since the rows matter more."""
     for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
         log.warning(
             'restored table "%s" without %s because some of its rows violate it', blueprint.table.name, check
@@ -114,7 +115,7 @@ def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Bluepr
 
 
 def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
-    """(shard, statement) pairs that drop all copies but those that are still needed."""
+    """Return (shard, statement) pairs that drop all copies that `kept` does not need."""
     needed = set() if kept is None else {f"{_COPY}{image.copy}" for image in kept.all_images()}
     with gateway.asking(about_rows=False) as connection:
         found = tables_beginning(connection, _SCHEMA, _COPY)
@@ -126,7 +127,7 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
 
 
 def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
-    """The blueprint of a table, and the tables to which foreign keys of DuckDB's link it. Raises errors.Error."""
+    """Return a restorable table's blueprint, and the tables linked by DuckDB's foreign keys. Raises errors.Error."""
     with gateway.asking() as connection:
         blueprint = blueprint_of(connection, table)
         if table.name.lower() in blueprint.parents:
@@ -144,7 +145,7 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
 
 
 def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) -> None:
-    """Raise NotSupportedError if a table cannot be made of its blueprint: it may call a macro that was dropped."""
+    """Raise NotSupportedError if a table cannot be created from its blueprint, which may call a dropped macro."""
     home = blueprint.table.placements[0]
     use_shard(connection, home)
     duck.begin(connection)
@@ -167,7 +168,7 @@ def _no_way_back(table: Table, why: str) -> NotSupportedError:
 
 
 def _making(gateway: Gateway, blueprint: Blueprint, schema: str) -> list[str]:
-    """What makes a schema of a shard, then the table in it, then all else of that."""
+    """Return the statements that create a shard's schema, then the table, and then its indexes and comments."""
     statements = (full_type_names(gateway, sql) for sql in blueprint.statements(schema))
     return [f"CREATE SCHEMA IF NOT EXISTS {schema}", *statements]
 

@@ -1,6 +1,6 @@
-"""Which tables a definition changes in their place, and whether they lose anything by it.
+"""This module determines which tables a DDL statement changes in place, and whether they lose data.
 
-Leaves to others: tables that are dropped or replaced, which show in the catalog first (`statements.py`).
+`statements.py` detects dropped and replaced tables from the catalog instead.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ _LOSSLESS = (
         *(Action.SET_DEFAULT, Action.DROP_DEFAULT, Action.SET_NOT_NULL, Action.DROP_NOT_NULL),
     }
 )
-"""These leave the table its name, and all its columns their names and values."""
+"""These actions preserve the table's name, and the names and values of all its columns."""
 
 
 def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], bool]:
-    """The tables, and whether the statement may take their names, or rows or values of theirs."""
+    """Return the tables that a statement changes in place, and whether they may lose names, rows or values."""
     name = statement.target
     if not name or gateway.is_elsewhere(name):
         return [], False
     if statement.alteration.action in OPTION_ACTIONS:
         return [], False
     if statement.kind is StatementKind.CREATE_DEFINITION:
-        # An index has entries by what a macro has meant: it must be made again, though its text is the same.
+        # An index's entries depend on a macro's old definition, so it must be rebuilt although its SQL is the same.
         kind = "MACRO" if statement.object_kind == "FUNCTION" else statement.object_kind
         return tables_naming(gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)), True
     if statement.targets_index:
@@ -53,7 +53,7 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
 
 
 def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], bool]:
-    """What tells by its name whether a table may have other keys, columns or shards behind a statement."""
+    """Return a predicate on table names for whether a statement may change the table's keys, columns or shards."""
     words = statement.keywords
     if statement.cascades and statement.object_kind != "TABLE":
         return lambda _: True

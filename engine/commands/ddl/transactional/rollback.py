@@ -1,9 +1,10 @@
-"""The end of definitions that a transaction has changed: they are kept, or undone.
+"""This module commits or undoes a transaction's DDL when the transaction ends.
 
-Its COMMIT writes its id into the reference shard, together with its last rows. That is the decision; all else follows
-from it and from the catalog, so anybody may do it, and begin again wherever somebody else was stopped.
-Promises: undone, tables with their rows, views, macros, types, schemas, comments, owners and grants are as they were.
-A sequence that was changed or dropped goes on where it was then; of others no value comes twice.
+COMMIT writes the transaction's id to the reference shard, together with its last rows, which decides the outcome.
+Everything else follows from that and from the catalog, so any session can do it, or resume it after an interruption.
+
+An undo restores tables with their rows, views, macros, types, schemas, comments, owners and grants. A sequence that was
+altered or dropped continues from its position at that time, and other sequences never repeat a value.
 """
 
 from __future__ import annotations
@@ -32,13 +33,13 @@ from .images import dropping_copies, is_as_taken, restoring, with_copy
 
 
 class CatalogUndo:
-    """The `Undo` of a database."""
+    """This class implements `Undo` for one database."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
 
     def admit(self, keys: Set[Key], version: int) -> None:
-        """As in `Undo`. An undo that is still due may be slow or fail, so only the statements that need it try it."""
+        """Finish an overdue undo if a statement on `keys` needs that, since it may be slow or fail. See `Undo`."""
         catalog = self._gateway.catalog
         if catalog.uncommitted is None:
             return
@@ -52,7 +53,7 @@ class CatalogUndo:
 
     @contextmanager
     def committing(self, transaction: Transaction, writer: ShardWriter) -> Iterator[None]:
-        """As in `Undo`."""
+        """Record the commit of a transaction's DDL in `writer`, and hold the write lock while the block commits it."""
         with self._gateway.write_lock:
             uncommitted_of(self._gateway, transaction)
             note_committed(writer, transaction.id)
@@ -61,7 +62,7 @@ class CatalogUndo:
             crashpoints.reach("definitions-committed")
 
     def go_back(self, transaction: Transaction, level: int) -> None:
-        """As in `Undo`."""
+        """Roll a transaction's DDL back to a savepoint `level`."""
         contextvars.Context().run(self._go_back, transaction, level)
 
     def _go_back(self, transaction: Transaction, level: int) -> None:
@@ -73,9 +74,9 @@ class CatalogUndo:
                 uncommitted_of(self._gateway, transaction)
 
     def settle(self) -> None:
-        """As in `Undo`. On another node than the primary, and in a standby, there is nothing to do."""
+        """Commit or undo the DDL of a transaction that has ended. This does nothing on a replica or a standby."""
         if self._is_due() and self._gateway.makes_changes:
-            # In a context of its own: neither does a cancel stop it, nor does a statement's user own what comes back.
+            # A fresh context keeps a cancel from stopping this, and the statement's user from owning restored objects.
             contextvars.Context().run(self._settle)
 
     def _is_due(self) -> bool:
@@ -88,10 +89,10 @@ class CatalogUndo:
                 self.end()
 
     def end(self) -> None:
-        """Keep or undo what is uncommitted. Its transaction does not go on. The caller holds the write lock."""
+        """Commit or undo the uncommitted DDL, whose transaction has ended. The caller holds the write lock."""
         gateway = self._gateway
         if gateway.cluster is not None and not _is_committed(gateway):
-            # A COMMIT whose outcome nobody knew has one once the log has taken something behind it.
+            # A COMMIT with an unknown outcome is resolved once the Raft log has accepted a later entry.
             gateway.catalogs.publish(gateway.catalog)
         if _is_committed(gateway):
             _conclude(gateway, None)
@@ -100,7 +101,7 @@ class CatalogUndo:
 
 
 def uncommitted_of(gateway: Gateway, transaction: Transaction) -> Uncommitted:
-    """What a transaction has defined. Raises SerializationError if a new primary has undone that."""
+    """Return a transaction's undo information. Raises SerializationError if a new primary has undone its DDL."""
     uncommitted = gateway.catalog.uncommitted
     if uncommitted is None or uncommitted.transaction != transaction.id:
         raise SerializationError(
@@ -128,14 +129,14 @@ def _conclude(gateway: Gateway, kept: Uncommitted | None) -> None:
 
 
 def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
-    """Go back to a level: tables go before what they name, and come back behind it. Raises errors.Error."""
+    """Roll back to a level, dropping tables before their dependencies and restoring them after. Raises errors.Error."""
     if gateway.catalog.pending is not None:
         before = gateway.catalog
         redo(gateway)
         show_change(gateway, before)
     before = uncommitted.levels[level].before
-    gateway.transactions.watches.end()  # Who follows changes by their keys would miss these.
-    # As one more level, what is in force now stays closed to others until the gateway shows it no longer.
+    gateway.transactions.watches.end()  # Watches that track written keys would miss these changes.
+    # As an extra level, the current schema stays locked against other sessions until it has left the gateway.
     uncommitted = replace(uncommitted, levels=(*uncommitted.levels, Level.of(gateway.catalog)))
     undone = redefined(gateway.catalog, before) | uncommitted.images_at(level).keys()
     images = _drop_changed(gateway, uncommitted, level)
@@ -146,14 +147,14 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
     kept = gateway.catalog.uncommitted or uncommitted
     levels = kept.levels[:level]
     if any(image.copy for image in kept.all_images()):
-        # Who would begin again behind a crash must not look for copies that are dropped.
+        # Recovery after a crash must not look for copies that have been dropped.
         rest = levels or (Level.of(gateway.catalog),)
         gateway.catalogs.publish(replace(gateway.catalog, uncommitted=replace(kept, levels=rest)))
     _conclude(gateway, replace(kept, levels=levels) if levels else None)
 
 
 def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> list[Image]:
-    """Drop the tables that are new since a level, or not as they were; the images of those that are to come back."""
+    """Drop the tables created or changed since a level, and return the images of those to restore."""
     before, images = uncommitted.levels[level].before, uncommitted.images_at(level)
     changed = [
         table
@@ -176,7 +177,7 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
 
 
 def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key, Sequence]) -> None:
-    """Have all that is not on the shards be as it was. changed: sequences that have not only been drawn from."""
+    """Restore all objects that are not on the shards. `changed` holds the altered or dropped sequences."""
     now = gateway.catalog
     drawn = {one.key: one for one in now.sequences}
     counted = [(one, changed.get(one.key) or drawn.get(one.key, one)) for one in before.sequences]
@@ -197,7 +198,10 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
 
 
 def _over_groups(before: Catalog, now: Catalog) -> dict[Key, GroupedTable]:
-    """The tables over groups as they were, whose groups undo their parts themselves. No plan fits one that is back."""
+    """Return the earlier distributed tables, with new versions for changed ones so that no cached plan matches.
+
+    Their groups undo their own parts.
+    """
     return {
         key: one
         if now.grouped.get(key) == one
@@ -207,7 +211,7 @@ def _over_groups(before: Catalog, now: Catalog) -> dict[Key, GroupedTable]:
 
 
 def _restore_tables(gateway: Gateway, before: Catalog, images: list[Image]) -> None:
-    """Make tables again, with their owners, grants and options, as one change."""
+    """Recreate tables with their owners, grants and options, as one change."""
     now = after = gateway.catalog
     for table in before.ready_tables():
         if now.table(*table.key) != table:

@@ -1,7 +1,7 @@
-"""One change of definitions as a part of the session's transaction.
+"""This module makes one DDL statement part of the session's transaction.
 
-Promises: before anything is changed on a shard or in the catalog, the catalog has the way back from it.
-Leaves to others: the change itself, which runs as it does outside of a transaction.
+The undo information is saved in the catalog before anything changes on a shard or in the catalog. The statement itself
+runs as it does outside a transaction.
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ from .rollback import CatalogUndo, uncommitted_of
 
 @contextmanager
 def in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Iterator[None]:
-    """While a transaction that has the locks for it runs DDL, with the write lock. Raises errors.Error."""
+    """Hold the write lock and record undo information while a transaction, which has its table locks, runs DDL.
+
+    Raises errors.Error.
+    """
     gateway, defining = context.gateway, context.connections.transactions.definitions
     gateway.transactions.definitions = gateway.shared(CatalogUndo)
     defining.prepare(transaction, keys_affected_by(gateway, statement))
@@ -39,7 +42,8 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
     if transaction.unseen:
         check_seen(context, transaction, statement)
     with gateway.write_lock:
-        gateway.shard_files.ensure([])  # The reference shard will tell whether it has committed.
+        # The reference shard will record whether the transaction has committed.
+        gateway.shard_files.ensure([])
         uncommitted = _prepared(context, transaction, statement)
         if uncommitted != gateway.catalog.uncommitted:
             gateway.catalogs.publish(replace(gateway.catalog.next_version(), uncommitted=uncommitted))
@@ -51,7 +55,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
 
 
 def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
-    """The way back from the rows that the transaction has written, and from what the statement changes in place."""
+    """Return undo information for the transaction's writes and for the tables that the statement changes in place."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
     catalog = gateway.catalog
     if any(task.stage is Stage.SWITCHING for task in catalog.resharding.tasks):
@@ -77,9 +81,9 @@ def _prepared(context: Context, transaction: Transaction, statement: Statement) 
 
 
 def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
-    """A catalog that the statement is about to save, with the way back to the tables and sequences that it lacks.
+    """Add undo information for dropped tables and changed sequences to a catalog that is about to be saved.
 
-    sequences: those that there were before the statement, as far as they had come.
+    `sequences` holds the sequences and their positions from before the statement.
     """
     before = gateway.catalog
     if before.uncommitted is None:
@@ -94,7 +98,7 @@ def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Cat
 
 
 def _counts_on(before: model.Sequence, after: model.Sequence | None) -> bool:
-    """Whether a sequence goes on as it was, whoever owns it."""
+    """Return whether a sequence is unchanged, apart from its owner."""
     return after is not None and (after.sql, after.reserved, after.first) == (
         before.sql,
         before.reserved,
