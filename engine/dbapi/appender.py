@@ -1,4 +1,4 @@
-"""Rows that a program gives one by one or as Arrow, and that go into their table together."""
+"""This module buffers rows that a program appends singly or as Arrow, and inserts them in bulk."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from .connection import Connection
 
 _FEW_ROWS = 2048
-"""DuckDB's vector: batches with fewer rows are joined first. With ten rows each it reads them four times as fast."""
+"""Batches below DuckDB's vector size are combined first, which makes ten-row batches four times faster to read."""
 
 
 class Appender:
-    """Keeps rows in memory until `flush`, or the end of a `with` block that has not raised. Raises errors.Error."""
+    """An `Appender` buffers rows until `flush` or the successful end of a `with` block. Raises errors.Error."""
 
     def __init__(self, connection: Connection, table: str, columns: Sequence[str] | None) -> None:
         self._connection = connection
@@ -32,20 +32,20 @@ class Appender:
         self._waiting: list[tuple[Any, ...] | pa.Table] = []
 
     def append_row(self, *values: Any) -> None:
-        """One more row: a value for each column."""
+        """Append one row, given as one value per column."""
         if len(values) != self._width:
             raise InvalidInputException(f"expected {self._width} values per row, got {len(values)}")
         self._waiting.append(values)
 
     def append_rows(self, rows: Iterable[Sequence[Any]]) -> None:
-        """Several more."""
+        """Append several rows."""
         for row in rows:
             self.append_row(*row)
 
     def append_arrow(self, rows: object) -> None:
-        """The rows of a table, batch or stream of Arrow, or of what gives one: its columns in their order.
+        """Append an Arrow table, batch or stream, or an object that exports one. Columns match by position.
 
-        A stream is read to its end. Nothing is copied: leave the memory behind it as it is until `flush`.
+        A stream is read to its end. The data is not copied, so do not modify it before `flush`.
         """
         import pyarrow as pa
 
@@ -66,7 +66,7 @@ class Appender:
             self._waiting.append(table)
 
     def flush(self) -> None:
-        """Insert the rows that wait, all or none. After an error they still wait, until `clear`."""
+        """Insert the buffered rows atomically. After an error they stay buffered until `clear`."""
         runs = [list(run) for _, run in groupby(self._waiting, _schema)]
         if not runs:
             return
@@ -80,7 +80,7 @@ class Appender:
         self.clear()
 
     def clear(self) -> None:
-        """Forget the rows that wait."""
+        """Discard the buffered rows."""
         self._waiting = []
 
     def __enter__(self) -> Appender:
@@ -92,24 +92,24 @@ class Appender:
 
 
 def _schema(waiting: tuple[Any, ...] | pa.Table) -> pa.Schema | None:
-    """What rows must have in common to go into one statement; None for a row of values."""
+    """Return the schema that rows must share to go into one statement, or None for a row of values."""
     return None if isinstance(waiting, tuple) else waiting.schema
 
 
 def _joined(tables: Sequence[pa.Table]) -> pa.Table:
-    """Tables of one schema as one."""
+    """Concatenate tables of the same schema, combining small chunks."""
     import pyarrow as pa
 
     table = pa.concat_tables(tables)
     if table.num_rows < _FEW_ROWS * table.column(0).num_chunks:
-        with suppress(pa.ArrowException):  # Not all dictionaries can be made one.
+        with suppress(pa.ArrowException):  # Not all dictionaries can be unified.
             return table.combine_chunks()
     return table
 
 
 @contextmanager
 def _atomic(connection: Connection) -> Iterator[None]:
-    """A transaction around the block, unless it is part of the program's."""
+    """Run the block in a transaction of its own, unless it is part of the caller's."""
     if connection.in_transaction or not connection.autocommit:
         yield
         return
@@ -117,7 +117,7 @@ def _atomic(connection: Connection) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        with suppress(Error):  # The first error is the one to tell.
+        with suppress(Error):  # The original error is the one to report.
             connection.rollback()
         raise
     connection.commit()

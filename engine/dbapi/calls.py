@@ -1,4 +1,4 @@
-"""What is around each call of a connection: its lock, the names of errors, a watch for the person who waits."""
+"""This module wraps each call on a connection with locking, error translation and progress display."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .watching import Watch
 
 
 class Calls:
-    """Entered for each call, also within another. lock: that of the connection, which a thread can take again."""
+    """`Calls` is entered for every call, including nested ones. `lock` is the connection's reentrant lock."""
 
     def __init__(self, lock: AbstractContextManager[Any]) -> None:
         self._lock = lock

@@ -1,4 +1,4 @@
-"""`connect`, and the default connection on which the functions of the module `duckraft` work."""
+"""This module provides `connect`, and the default connection that the `duckraft` module functions use."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _OF_OPENING = {
     "memory_limit": "memory_limit",
     "max_memory": "memory_limit",
 }
-"""What `config` may have that holds for a whole database from when it is opened, and the argument that says it."""
+"""These `config` keys apply to the whole database when it is opened. Each maps to an argument of `connect`."""
 
 _lock = threading.Lock()
 _default: Connection | None = None
@@ -41,12 +41,14 @@ def connect(
     memory_limit: str | None = None,
     autocommit: bool = True,
 ) -> Connection:
-    """Open the database in a directory (made if it is not there), or one in memory for no path or `:memory:`.
+    """Open or create the database in a directory. Without a path, or with `:memory:`, open one in memory.
 
-    Connections of a process to one directory, or to one `:memory:name`, share a database. `:default:` gives the default
-    connection. database: DuckDB's name for `path`. read_only: its transactions may only read. config: settings.
-    shards: how many a new table gets when it does not say. threads, memory_limit: for DuckDB, such as 2 and '4GB'.
-    autocommit: as the attribute of `Connection`. Raises OperationalError subclasses that name the file and what to do.
+    Within a process, connections to the same directory or `:memory:name` share a database. `:default:` returns the
+    default connection.
+
+    `database` is DuckDB's name for `path`. `read_only` makes transactions read-only, and `config` holds settings.
+    `shards` is the default shard count of new tables. `threads` and `memory_limit` configure DuckDB, for example 2 and
+    '4GB'. See `Connection` for `autocommit`. Raises OperationalError subclasses that name the file and a remedy.
     """
     if path is not None and database is not None:
         raise InvalidInputException("cannot specify both path and database")
@@ -72,7 +74,7 @@ def connect(
 def connection_to(
     database: AnyDatabase, read_only: bool, config: Mapping[str, Any] | None, *, autocommit: bool
 ) -> Connection:
-    """A connection that owns a database, here or on a server. The arguments are those of `connect`."""
+    """Return a connection that owns an embedded or remote database. See `connect` for the arguments."""
     try:
         settings = {name.lower(): value for name, value in (config or {}).items()}
         if _is_read_only(read_only, settings):
@@ -107,7 +109,7 @@ def _opened(place: str | Path | None, options: Mapping[str, Any], *, must_be_the
 
 
 def default_connection() -> Connection:
-    """The connection of the module's functions. Unless another was set and is open, it has a database in memory."""
+    """Return the connection that the module functions use, opening one in memory if none is set and open."""
     global _default
     with _lock:
         if _default is None or _default._closed:
@@ -116,7 +118,7 @@ def default_connection() -> Connection:
 
 
 def set_default_connection(connection: Connection) -> None:
-    """Have the module's functions work on this one."""
+    """Make the module functions use `connection`."""
     global _default
     if not isinstance(connection, Connection):
         raise InvalidInputException(f"expected a connection, got {type(connection).__name__}")
@@ -125,7 +127,7 @@ def set_default_connection(connection: Connection) -> None:
 
 
 def _forget() -> None:
-    """A forked process makes a default connection of its own."""
+    """Reset the default connection in a forked child, which needs its own."""
     global _lock, _default
     _lock, _default = threading.Lock(), None
 

@@ -1,4 +1,4 @@
-"""A connection of DB-API 2.0: one session, with its transaction."""
+"""This module implements the DB-API 2.0 connection: one session and its transaction."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ if TYPE_CHECKING:
     from .subscriptions import Subscription
 
 _SHARES_OF_RESULTS: WeakKeyDictionary[Result, Share] = WeakKeyDictionary()
-"""Rows can be read after their connection has become garbage, as through a reader of Arrow: they hold on too."""
+"""A streaming result keeps its database open, since an Arrow reader can outlive a garbage-collected connection."""
 
 
 class Connection(Further, Fetching):
-    """A session of a database, shared by its cursors. Also a context manager, which closes it.
+    """A `Connection` is a database session that its cursors share. As a context manager, it closes on exit.
 
-    owns: whether closing the connection closes the database. autocommit: as the attribute.
+    With `owns`, closing the connection also closes the database.
     """
 
     Warning = Warning
@@ -69,21 +69,21 @@ class Connection(Further, Fetching):
         self._owns = owns
         self._runner = Runner(database.session(), autocommit)
         self.messages: list[Message] = []
-        """What the last `begin`, `commit` or `rollback` had to tell."""
+        """These are the notices of the last `begin`, `commit` or `rollback`."""
         self._closed = False
         self._settings: Mapping[str, str] = {}
-        """What `connect` was told, for duplicates."""
-        # Weakly, so that a connection which nobody holds gives up its database at once.
+        """These settings were passed to `connect`, and are applied to duplicates too."""
+        # The reference is weak so that an unreferenced connection releases its database immediately.
         self._runner.inline = partial(Connection._inline, proxy(self))
         self._calls = Calls(self._runner.lock)
         self._last: Result | None = None
-        """What `execute` or `executemany` gave, until the next statement."""
+        """This is the result of `execute` or `executemany`, until the next statement."""
         self.shows_progress = is_watched()
         stays_here(self)
 
     @property
     def database(self) -> Any:
-        """The database itself, for what DB-API has no word for."""
+        """Return the underlying database, for features beyond the DB-API."""
         self._check_open()
         if isinstance(self._database, Share):
             self._database.keep()
@@ -92,7 +92,7 @@ class Connection(Further, Fetching):
 
     @property
     def session(self) -> Any:
-        """The session that the cursors share."""
+        """Return the session that the cursors share."""
         self._check_open()
         if isinstance(self._database, Share):
             self._database.keep()
@@ -100,7 +100,7 @@ class Connection(Further, Fetching):
 
     @property
     def shows_progress(self) -> bool:
-        """Whether a long statement shows a line of progress. At first it does in a notebook and at Python's prompt."""
+        """Return whether long statements show a progress line, as they do by default in notebooks and the REPL."""
         return self._calls.watch is not None and self._calls.watch.shows_progress
 
     @shows_progress.setter
@@ -113,21 +113,21 @@ class Connection(Further, Fetching):
 
     @property
     def description(self) -> list[Description] | None:
-        """As that of a cursor, of the last `execute`."""
+        """Return `Cursor.description` for the last `execute`."""
         return described(self._last)
 
     @property
     def rowcount(self) -> int:
-        """As that of a cursor, of the last `execute` or `executemany`."""
+        """Return `Cursor.rowcount` for the last `execute` or `executemany`."""
         return -1 if self._last is None else self._last.rowcount
 
     @property
     def autocommit(self) -> bool:
-        """Whether each statement commits by itself, unless BEGIN was executed.
+        """Return whether each statement commits by itself, unless BEGIN was executed.
 
-        If it is off, the first query or change begins a transaction, which `commit` or `rollback` ends. Definitions
-        (CREATE, ALTER, DROP) begin none, and commit by themselves unless a change came before, or `begin`.
-        Raises ProgrammingError when it is set while a transaction is open.
+        If it is off, the first query or write begins a transaction, which `commit` or `rollback` ends. DDL (CREATE,
+        ALTER, DROP) begins none, and commits by itself unless it follows a write or `begin`. Setting this inside a
+        transaction raises ProgrammingError.
         """
         return self._runner.autocommit
 
@@ -144,19 +144,19 @@ class Connection(Further, Fetching):
 
     @property
     def in_transaction(self) -> bool:
-        """Whether a transaction is open that `commit` would commit."""
+        """Return whether a transaction is open."""
         self._check_open()
         return self._runner.session.in_transaction
 
     def cursor(self) -> Cursor:
-        """A new cursor. Cursors share the connection's session and transaction; each keeps its own result."""
+        """Return a new cursor. Cursors share the session and transaction, but each has its own result."""
         self._check_open()
         return Cursor(self)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """As `Cursor.execute`, on a new cursor, which it returns. Raises errors.Error.
+        """Run `Cursor.execute` on a new cursor and return that cursor. Raises errors.Error.
 
-        Until its next statement the connection gives the same rows, by the same methods.
+        Until the next statement, the connection's own fetch methods read the same result.
         """
         return Cursor(self, is_own=True).execute(sql, parameters)
 
@@ -165,14 +165,14 @@ class Connection(Further, Fetching):
         return Cursor(self, is_own=True).executemany(sql, seq_of_parameters)
 
     def begin(self) -> None:
-        """Begin a transaction, whatever `autocommit` says. Raises ProgrammingError if one is open."""
+        """Begin a transaction, regardless of `autocommit`. Raises ProgrammingError if one is open."""
         self._check_open()
         with self._calls:
             self._transact("BEGIN")
             self._runner.begun = False
 
     def keep_definitions(self) -> None:
-        """Have definitions be part of the transaction, which begins now unless one is open. Raises errors.Error."""
+        """Make DDL part of the transaction, which begins now unless one is open. Raises errors.Error."""
         self._check_open()
         with self._calls:
             if not self._runner.session.in_transaction:
@@ -180,14 +180,14 @@ class Connection(Further, Fetching):
             self._runner.begun = False
 
     def commit(self) -> None:
-        """Make what was changed permanent. Without an open transaction there is nothing to do. Raises errors.Error."""
+        """Commit the open transaction, if any. Raises errors.Error."""
         self._check_open()
         with self._calls:
             if self._runner.session.in_transaction:
                 self._transact("COMMIT")
 
     def rollback(self) -> None:
-        """Undo what was changed. Without an open transaction there is nothing to do. Raises errors.Error."""
+        """Roll back the open transaction, if any. Raises errors.Error."""
         self._check_open()
         with self._calls:
             if self._runner.session.in_transaction:
@@ -201,25 +201,25 @@ class Connection(Further, Fetching):
     interrupt = cancel
 
     def query_progress(self) -> float:
-        """How many percent of the running statement are done; −1 if that is not known. Any thread may ask."""
+        """Return the running statement's progress in percent, or −1 if unknown. Any thread may call this."""
         percent = None if self._closed else _percent_done(self._runner.session)
         return -1.0 if percent is None else percent
 
     def duplicate(self) -> Connection:
-        """Another connection to the same database, with a session of its own. Closing it closes nothing else."""
+        """Open another connection to the same database, with its own session. Closing it closes nothing else."""
         self._check_open()
         other = Connection(self._database, owns=False, autocommit=self._runner.autocommit)
         other._take(self._settings)
         return other
 
     def partitions(self, sql: str, parameters: Parameters = None) -> Partitions:
-        """The rows of a query as of now, in a part for each shard, for other processes to read. Raises errors.Error."""
-        from .partitions import Partitions  # Late, as the next: they need Arrow.
+        """Split a snapshot of a query into one partition per shard, for other processes. Raises errors.Error."""
+        from .partitions import Partitions  # Imported lazily, like `Sink` below: both need Arrow.
 
         return Partitions(self, sql, parameters)
 
     def sink(self, table: str, *, on_conflict: OnConflict = "error") -> Sink:
-        """A way into a table for the rows of many processes, all or none. Raises errors.Error."""
+        """Return a sink through which many processes load a table atomically. Raises errors.Error."""
         from .sink import Sink
 
         return Sink(self, table, on_conflict)
@@ -233,20 +233,21 @@ class Connection(Further, Fetching):
         until_now: bool = False,
         patience_s: float = 60.0,
     ) -> Subscription:
-        """The transactions that change some tables, named as in SQL, from now on. Raises errors.Error.
+        """Subscribe to future transactions that write the given tables, named as in SQL. Raises errors.Error.
 
-        after: from this position on instead. snapshot: first the rows that the tables have there. until_now: it ends
-        behind what is committed by now. patience_s: for how long it tries to connect again when it has lost its server.
+        `after` starts at that position instead of now. `snapshot` first delivers the tables' rows as of the start.
+        `until_now` ends the stream after what is already committed. `patience_s` limits how long it tries to reconnect
+        to a lost server.
         """
         from ..parser.subscribe import Subscribe
-        from .subscriptions import Subscription, names_in  # Late: few programs follow tables.
+        from .subscriptions import Subscription, names_in  # Imported lazily: few programs subscribe.
 
         return Subscription(self, Subscribe(names_in([table, *more]), after, snapshot, until_now), patience_s)
 
     def close(self) -> None:
-        """Undo what was not committed and close the session, with the database if no other `connect` has it.
+        """Roll back and close the session, and close the database unless another `connect` shares it.
 
-        Closing twice is fine.
+        This is idempotent.
         """
         if not self._closed:
             self._closed = True
@@ -263,7 +264,7 @@ class Connection(Further, Fetching):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Commit what is open, or undo it where the block has raised, and close."""
+        """Commit, or roll back if the block raised, and close the connection."""
         try:
             if not self._closed and kind is None:
                 self.commit()
@@ -275,7 +276,7 @@ class Connection(Further, Fetching):
             raise named(InterfaceError("the connection is closed"))
 
     def _take(self, settings: Mapping[str, str]) -> None:
-        """Begin with these settings, by their names and as SQL. Raises errors.Error, and is closed then."""
+        """Apply the initial settings, given as SQL. On errors.Error, close the connection and re-raise."""
         self._settings = settings
         try:
             with self._calls:
@@ -306,10 +307,10 @@ class Connection(Further, Fetching):
         frames: Mapping[str, object] | None = None,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """As `Runner.run`, for its cursors and relations."""
+        """Call `Runner.run` on behalf of a cursor or relation."""
         self._check_open()
         with self._calls:
-            self._last = None  # Else the session would put rows aside that nobody wants.
+            self._last = None  # Otherwise the session would buffer rows that will never be read.
             result = self._runner.run(sql, parameters, messages, frames, arrow)
             if result.streaming and isinstance(self._database, Share):
                 _SHARES_OF_RESULTS[result] = self._database
@@ -317,7 +318,7 @@ class Connection(Further, Fetching):
 
     @contextmanager
     def _between_statements(self) -> Iterator[None]:
-        """For what runs statements of its own, as `_run` does for the program's."""
+        """Guard code that runs internal statements, as `_run` guards the user's."""
         self._check_open()
         with self._calls:
             self._last = None
@@ -330,7 +331,7 @@ class Connection(Further, Fetching):
 
 
 def _percent_done(session: AnySession) -> float | None:
-    """How far the running statement is, where that is known: in this process."""
+    """Return the running statement's progress in percent, or None if unknown, as for a remote session."""
     if not isinstance(session, Session):
         return None
     known = [step.percent for step in session.steps() if step.percent is not None]

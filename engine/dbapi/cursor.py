@@ -1,4 +1,4 @@
-"""A cursor of DB-API 2.0: one statement at a time, and its rows."""
+"""This module implements the DB-API 2.0 cursor."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 
 def described(result: Result | None) -> list[Description] | None:
-    """The columns of a result, as PEP 249 has them; None if it has none."""
+    """Return the PEP 249 description of a result, or None if it has no columns."""
     if result is None or not result.columns:
         return None
     return [description(column.name, column.type) for column in result.columns]
 
 
 def _lent(name: str) -> Any:
-    """A method of the connection, as a member of its cursors."""
+    """Return a cursor property that delegates to the connection's method `name`."""
 
     def method(cursor: Cursor) -> Any:
         return getattr(cursor.connection, name)
@@ -39,15 +39,15 @@ def _lent(name: str) -> Any:
 
 
 class Cursor(Fetching):
-    """Runs statements and reads their rows, one statement at a time. Also an iterator and a context manager.
+    """A `Cursor` runs one statement at a time and reads its rows. It is an iterator and a context manager.
 
-    is_own: it was made by the connection's `execute`, which has its rows too.
+    `is_own` marks a cursor created by the connection's `execute`, whose result the connection shares.
     """
 
     lastrowid: None = None
-    """Rows have no number of their own."""
+    """This is always None, because rows have no ID."""
 
-    # DuckDB's cursors are connections, and programs use them so.
+    # DuckDB's cursors are connections, and programs use them as such.
     sql, query, table, view = _lent("sql"), _lent("query"), _lent("table"), _lent("view")
     values, from_df, from_arrow = _lent("values"), _lent("from_df"), _lent("from_arrow")
     read_csv, read_json, read_parquet = _lent("read_csv"), _lent("read_json"), _lent("read_parquet")
@@ -60,25 +60,25 @@ class Cursor(Fetching):
         self._is_own = is_own
         self.connection = connection
         self.messages: list[Message] = []
-        """What the last statement had to tell: pairs of the class `Warning` and one of it, which has the `Notice`."""
+        """These are the last statement's notices, as pairs of the class `Warning` and an instance with the `Notice`."""
         self._result: Result | None = None
         self._closed = False
 
     @property
     def description(self) -> list[Description] | None:
-        """The columns of the last statement; None if it gave no rows."""
+        """Return the result columns of the last statement, or None if it had no result set."""
         return described(self._result)
 
     @property
     def rowcount(self) -> int:
-        """Rows that the last statement changed; −1 for a query, whose rows are counted by who reads them."""
+        """Return the number of rows that the last statement changed, or −1 for a query."""
         return -1 if self._result is None else self._result.rowcount
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """Run a statement, or several with semicolons between them. Raises errors.Error.
+        """Run one statement, or several separated by semicolons. Raises errors.Error.
 
-        The last one takes the parameters. The rows are those of the last one that gives any, as with DuckDB's client.
-        The first that fails ends it; those before it stay done.
+        The last statement takes the parameters. As in DuckDB's client, the result is that of the last statement that
+        returns rows. Execution stops at the first error, and earlier statements are not undone.
         """
         self._check_open()
         self._end()
@@ -86,9 +86,9 @@ class Cursor(Fetching):
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
-        """Run one statement for each set of parameters, all of them or none; `rowcount` is their sum.
+        """Run a statement for each set of parameters, atomically. `rowcount` is the total.
 
-        Inside a transaction that was begun before, it is for that to undo what was done before an error.
+        Inside an existing transaction, undoing the work before an error is left to that transaction.
         """
         self._check_open()
         self._end()
@@ -106,14 +106,14 @@ class Cursor(Fetching):
         db_schema_name: str | None = None,
         temporary: bool = False,
     ) -> int:
-        """Make a table of a frame, or add its rows to one, as ADBC's cursors do: how many. Raises errors.Error."""
+        """Create or append to a table from a frame, as in ADBC, and return the row count. Raises errors.Error."""
         self._check_open()
         with self.connection._between_statements():
             place = (catalog_name, db_schema_name)
             return ingest(self.connection._runner, table_name, data, mode, place, temporary=temporary)
 
     def __iter__(self) -> Iterator[Row]:
-        """The rows that are left. Those that were not taken can still be fetched."""
+        """Iterate over the remaining rows. Rows that are not consumed can still be fetched."""
         result = self._rows()
         while True:
             with self._lock:
@@ -134,7 +134,7 @@ class Cursor(Fetching):
         """Do nothing, as PEP 249 allows."""
 
     def close(self) -> None:
-        """Give up the rows that were not read. Closing twice is fine."""
+        """Close the cursor and discard unread rows. This is idempotent."""
         self._closed = True
         self._end()
 

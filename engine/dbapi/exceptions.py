@@ -1,8 +1,8 @@
-"""The names that DuckDB's Python client has for errors, so that `except duckdb.CatalogException` catches what it did.
+"""This module provides the exception classes of DuckDB's client, so that existing `except` clauses work.
 
-Promises: an error that leaves a connection is of the class here that DuckDB would have raised, as far as its SQLSTATE
-and message tell, and still of the class of `errors.py` that it had. Over a server it is the same one.
-Leaves as they are: errors that a reader of Arrow raises after it was handed out.
+An error that leaves a connection, embedded or remote, has the class that DuckDB would have raised, as far as its
+SQLSTATE and message show. It also keeps its class from `errors.py`. Errors that an Arrow reader raises after it has
+been returned are not translated.
 """
 
 # ruff: noqa: N818  (the names are DuckDB's)
@@ -23,21 +23,21 @@ InternalException = FatalException = errors.InternalError
 
 
 class ParserException(ProgrammingError):
-    """The text is no SQL."""
+    """The text is not valid SQL."""
 
     sqlstate = "42601"
 
 
 class CatalogException(ProgrammingError):
-    """A table, function, type or the like is not there, or is there already."""
+    """A table, function, type or similar object does not exist, or already exists."""
 
 
 class BinderException(ProgrammingError):
-    """A column is not there, types do not fit, or the statement makes no sense otherwise."""
+    """A column does not exist, types do not match, or the statement is otherwise invalid."""
 
 
 class InvalidInputException(ProgrammingError):
-    """An argument, a parameter or what a file holds cannot be taken."""
+    """An argument, a parameter or a file's content is invalid."""
 
     sqlstate = "22023"
 
@@ -47,11 +47,11 @@ class ConversionException(DataError):
 
 
 class OutOfRangeException(DataError):
-    """What was computed does not fit its type."""
+    """A computed value does not fit its type."""
 
 
 class TypeMismatchException(DataError):
-    """A value is of another type than it must be."""
+    """A value has the wrong type."""
 
 
 class IOException(OperationalError):
@@ -59,19 +59,19 @@ class IOException(OperationalError):
 
 
 class OutOfMemoryException(OperationalError):
-    """The statement needs more memory than it may have."""
+    """The statement exceeds the memory limit."""
 
 
 class TransactionException(DatabaseError):
-    """Transactions are in each other's way, or the statement does not fit the state of its own."""
+    """Transactions conflict, or the statement is invalid in the current transaction state."""
 
 
 class DependencyException(DatabaseError):
-    """Something else needs what was to be dropped or changed."""
+    """Another object depends on the one being dropped or altered."""
 
 
 class PermissionException(DatabaseError):
-    """It is not allowed."""
+    """The operation is not permitted."""
 
 
 class SequenceException(DatabaseError):
@@ -79,7 +79,7 @@ class SequenceException(DatabaseError):
 
 
 class ConnectionException(Error):
-    """The connection is closed or lost, or cannot be made as was asked."""
+    """The connection is closed or lost, or cannot be opened as requested."""
 
 
 SyntaxException = ParserException
@@ -108,12 +108,12 @@ _NAMES: tuple[tuple[type, str, str], ...] = (
     (IOException, "58|53100|55006|XX001", ""),
     (ConnectionException, "08", ""),
 )
-"""The first holds whose patterns match the beginnings of SQLSTATE and message, and whose base the error has."""
+"""The first class applies whose base the error has, and whose patterns match the start of SQLSTATE and message."""
 _NAMED = tuple({kind for kind, _, _ in _NAMES})
 
 
 def named(error: Error) -> Error:
-    """Make an error one of the class that DuckDB has for it, too. Returns it."""
+    """Make an error also an instance of DuckDB's corresponding class, in place, and return it."""
     if isinstance(error, _NAMED):
         return error
     for kind, sqlstate, message in _NAMES:
@@ -127,7 +127,7 @@ def named(error: Error) -> Error:
 
 @cache
 def _both(theirs: type, own: type) -> Any:
-    """The class of what is of both; where neither is of the other, it keeps the name that the error had."""
+    """Return a subclass of both classes. If a new one is needed, it takes the name of `own`."""
     if issubclass(theirs, own):
         return theirs
 

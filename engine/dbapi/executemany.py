@@ -1,9 +1,10 @@
-"""`executemany`: many sets of parameters for one statement, as one statement where that means the same.
+"""This module implements `executemany`, combining the parameter sets into one statement where that is equivalent.
 
-`INSERT INTO t VALUES (?, ?)` takes its rows as Arrow, or as a list of many rows where the database is on a server.
-Measured on two shards, 2,000 rows of two columns: 620 µs a row one by one, 230 µs as lists of 500, 12 µs as Arrow.
-Promises: all sets or none, unless the transaction is the caller's. What cannot be put together without changing what a
-value means, such as a column of numbers and texts, is run set by set.
+`INSERT INTO t VALUES (?, ?)` gets its rows as Arrow, or as multi-row VALUES lists if the database is remote. For 2,000
+rows of two columns on two shards, a row took 620 µs singly, 230 µs in lists of 500, and 12 µs as Arrow.
+
+The sets are applied atomically, unless the caller owns the transaction. They run one by one if combining them could
+change a value, as in a column that mixes numbers and strings.
 """
 
 from __future__ import annotations
@@ -29,17 +30,17 @@ if TYPE_CHECKING:
 _LISTED_ROWS = 500
 _FEW_ROWS = 64
 _FEW_CHARACTERS = 6_000
-"""Up to here a list of parameters is committed faster than Arrow."""
+"""Up to this size, a parameter list commits faster than Arrow."""
 
 _PLAIN = frozenset(
     {int, float, str, bool, bytes, decimal.Decimal, datetime.date, datetime.time, datetime.datetime}
 )
-"""Types whose values Arrow and a parameter bring to DuckDB as the same type."""
+"""Values of these types get the same DuckDB type through Arrow as through a parameter."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Statement:
-    """What is run. rows: those that are handed in with it."""
+    """A `_Statement` is SQL to run, with its parameters or Arrow `rows`."""
 
     sql: str
     parameters: Parameters
@@ -47,15 +48,15 @@ class _Statement:
 
 
 def run_many(session: Any, sql: str, sets: Sequence[Parameters], *, is_atomic: bool = True) -> int:
-    """Run a statement for each set of parameters. Returns how many rows were changed.
+    """Run a statement for each set of parameters, and return the number of changed rows.
 
-    session: a `Session`, or what has its surface. is_atomic: whether a transaction is open for all of them; without one
-    this begins and ends its own, unless it takes one statement only. Raises errors.Error.
+    `session` has the interface of `Session`. `is_atomic` says that a transaction is already open. Otherwise this
+    function uses its own, unless a single statement suffices. Raises errors.Error.
     """
     statements = _statements(session, sql, sets)
     if is_atomic or (
         len(statements) == 1 and "RETURNING" not in sql.upper()
-    ):  # Its rows would come too late.
+    ):  # Rows from RETURNING would be rejected only after the commit.
         return sum(_changed(_run(session, one)) for one in statements)
     session.execute("BEGIN")
     try:
@@ -78,7 +79,7 @@ def _run(session: Any, one: _Statement) -> Result:
 
 
 def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Statement]:
-    """As few statements as do the same."""
+    """Return the fewest statements that have the same effect as running `sql` for each set."""
     insert = rows_in(without_comments(sql)) if len(sets) > 1 else None
     width = len(insert.values) if insert and insert.are_parameters and not any(insert.casts) else 0
     rows = _uniform(sets, width)
@@ -106,7 +107,7 @@ def _changed(result: Result) -> int:
 
 
 def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
-    """The sets as rows, if each has so many values and those of a column are of one plain type; else none."""
+    """Return the sets as rows if each has `width` values and each column has one plain type, else no rows."""
     if not width:
         return []
     kinds: list[set[type]] = [set() for _ in range(width)]
@@ -124,7 +125,7 @@ def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
 
 
 def _as_arrow(rows: Sequence[Sequence[Any]]) -> pa.RecordBatchReader | None:
-    """Rows as Arrow; None where Arrow has no type for the values."""
+    """Convert rows to Arrow, or return None if Arrow cannot represent the values."""
     import pyarrow as pa
 
     try:

@@ -1,10 +1,11 @@
-"""Functions of the calling program in SQL, for a database in this process.
+"""This module makes Python functions callable from SQL, in an embedded database.
 
-DuckDB gets the function by a random name, and the session a temporary macro that calls it. So the engine treats it as
-any temporary macro: no table can depend on it, and logs get the rows that it made, never its call.
-Promises: only this session knows it by its name, no lasting view or macro calls it so, and a query that calls one with
-side effects runs once. It is not kept from other sessions: DuckDB has functions for a whole instance, so they find the
-random name in `duckdb_functions()`, and can call that.
+The function is registered with DuckDB under a random name, and the session gets a temporary macro that calls it. As
+with any temporary macro, no table can depend on it, and the WAL records the rows that it produced, never the call.
+
+Only this session knows the given name, and no permanent view or macro may use it. A query that calls a function with
+side effects runs only once. Other sessions are not shut out: DuckDB's functions are instance-wide, so they can find the
+random name in `duckdb_functions()` and call it.
 """
 
 from __future__ import annotations
@@ -32,14 +33,15 @@ from .sessions import AnySession
 
 
 class Functions:
-    """Those of one session. Its methods raise errors.Error."""
+    """`Functions` manages the Python functions of one session. Its methods raise errors.Error."""
 
     def __init__(self, session: AnySession) -> None:
         self._session = session
         self.owners: dict[str, duck.Connection] = {}
-        """By its folded name: DuckDB has a function as long as the connection by which it was made is open."""
+        """This maps each folded name to the connection that created the function. Closing that removes the function."""
         self.with_effects: set[str] = set()
-        """The folded names of those with side effects, and of what was ever defined or prepared over one."""
+        """These are the folded names of functions with side effects, and of anything ever defined or prepared on one.
+        """
 
     def create(
         self,
@@ -48,7 +50,7 @@ class Functions:
         parameters: Sequence[Any] | None,
         options: Mapping[str, Any],
     ) -> None:
-        """Have a name mean a function. parameters, options: as DuckDB's `create_function` takes them."""
+        """Register `function` under `name`. `parameters` and `options` are those of DuckDB's `create_function`."""
         if not isinstance(self._session, Session):
             raise NotSupportedError(
                 "create_function() is only supported for an embedded database",
@@ -66,13 +68,13 @@ class Functions:
         except BaseException:
             owner.close()
             raise
-        self._forget(name)  # One whose macro a ROLLBACK has taken away.
+        self._forget(name)  # An earlier function may remain whose macro was rolled back.
         self.owners[folded(name)] = owner
         if options.get("side_effects"):
             self.with_effects.add(folded(name))
 
     def check_not_kept(self, sql: str) -> None:
-        """Refuse a lasting definition that calls one."""
+        """Reject DDL for a permanent object that calls a Python function."""
         statement = Statement(sql)
         if statement.kind is not StatementKind.CREATE_DEFINITION or statement.is_temporary:
             return
@@ -85,7 +87,7 @@ class Functions:
                 )
 
     def run_once(self, sql: str, result: Result) -> None:
-        """Keep a statement that may have called one with side effects from being run again for Arrow."""
+        """Prevent a statement that may have called a function with side effects from being rerun to produce Arrow."""
         lexemes = significant(sql)
         if self.with_effects.isdisjoint(folded(lexeme.identifier) for lexeme in lexemes):
             return
@@ -95,19 +97,19 @@ class Functions:
             self.with_effects.update(map(folded, (name_of_target(sql) or ())[-1:]))
         result.again, source = None, result.source
         if isinstance(source, duck.Connection) and duck.is_exporting(source):
-            from ..gateway.results.arrow import waiting_rows  # Late: it needs Arrow.
+            from ..gateway.results.arrow import waiting_rows  # Imported lazily: it needs Arrow.
 
             result.held_arrow = partial(waiting_rows, source, result.columns, sql)
 
     def remove(self, name: str) -> None:
-        """Undo that."""
+        """Unregister a function and drop its macro."""
         if folded(name) not in self.owners:
             raise InvalidInputException(f'function "{name}" was not created with create_function()')
         self._session.execute(f"DROP MACRO IF EXISTS temp.main.{quote_identifier(name)}")
         self._forget(name)
 
     def close(self) -> None:
-        """Let go of them all, when the session has ended."""
+        """Release all functions after the session has ended."""
         for name in list(self.owners):
             self._forget(name)
 
@@ -117,7 +119,7 @@ class Functions:
 
 
 def _count(function: Callable[..., Any], parameters: Sequence[Any] | None) -> int:
-    """How many arguments it is called with."""
+    """Return the number of arguments that `function` takes."""
     if parameters is not None:
         return len(parameters)
     try:

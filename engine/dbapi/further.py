@@ -1,4 +1,4 @@
-"""The members of a connection that PEP 249 does not know and DuckDB's client has; also those that we lack."""
+"""This module has the connection methods that DuckDB's client adds to PEP 249, with stubs for unsupported ones."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _NO_STATEMENTS = "execute() accepts a string with multiple statements."
 
 
 class Further(Sources):
-    """Part of `Connection`. Its methods raise errors.Error."""
+    """`Further` is a mixin of `Connection`. Its methods raise errors.Error."""
 
     register_filesystem, unregister_filesystem = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
     list_filesystems, filesystem_is_registered = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
@@ -46,13 +46,13 @@ class Further(Sources):
     enum_type = Missing("Use sqltype(\"ENUM ('a', 'b')\").")
 
     def register(self, view_name: str, python_object: object) -> Connection:
-        """Have this connection's SQL know a DataFrame, something of Arrow or a relation by a name."""
+        """Make a DataFrame, Arrow object or relation available to this connection's SQL under a name."""
         with self._self._between_statements():
             self._self._runner.register(view_name, python_object)
         return self._self
 
     def unregister(self, view_name: str) -> Connection:
-        """Forget what `register` was given by this name."""
+        """Remove a name that was added with `register`."""
         with self._self._between_statements():
             self._self._runner.unregister(view_name)
         return self._self
@@ -60,7 +60,7 @@ class Further(Sources):
     def appender(
         self, table: str, *, columns: Sequence[str] | None = None, action: str = "insert", key: object = None
     ) -> Appender:
-        """What takes rows for a table one by one. columns: for which it takes values, if not for all."""
+        """Return an appender for a table. It takes values for `columns`, by default all."""
         if action != "insert" or key is not None:
             raise NotSupportedError(
                 "an appender only supports inserts", hint="Use executemany() for other statements."
@@ -75,7 +75,7 @@ class Further(Sources):
         return_type: Any = None,
         **options: Any,
     ) -> Connection:
-        """Have this connection's SQL call a function of Python. The arguments are DuckDB's. Not with a server."""
+        """Make a Python function callable from this connection's SQL, as in DuckDB. The database must be embedded."""
         with self._self._between_statements():
             self._self._runner.functions.create(
                 name, function, parameters, {"return_type": return_type, **options}
@@ -83,13 +83,13 @@ class Further(Sources):
         return self._self
 
     def remove_function(self, name: str) -> Connection:
-        """Forget what `create_function` was given by this name."""
+        """Remove a function that was added with `create_function`."""
         with self._self._between_statements():
             self._self._runner.functions.remove(name)
         return self._self
 
     def sqltype(self, type_str: str) -> DuckDBPyType:
-        """A type by its name, also one that was made by CREATE TYPE."""
+        """Return the type with this name, which may have been defined with CREATE TYPE."""
         described = self._self.cursor().execute(f"DESCRIBE SELECT CAST(NULL AS {pieces.checked(type_str)})")
         return type_makers.sqltype(described.fetchall()[0][1])
 
@@ -100,7 +100,7 @@ class Further(Sources):
     def install_extension(
         self, extension: str, *, force_install: bool = False, repository: str | None = None
     ) -> None:
-        """Run INSTALL. repository: a name such as `community`, or a URL."""
+        """Run INSTALL. `repository` is a URL, or a name such as `community`."""
         source = repository and (repository if repository.isidentifier() else quote_string(repository))
         self._self.execute(
             f"{'FORCE ' * force_install}INSTALL {quote_string(extension)}"
@@ -112,7 +112,7 @@ class Further(Sources):
         self._self.execute(f"LOAD {quote_string(extension)}")
 
     def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:
-        """The tables and views that a query names, whether they are there or not."""
+        """Return the names of the tables and views that a query references, whether or not they exist."""
         tables = (one.name for one in references_in(query).names if one.sort is Sort.RELATION)
         return {".".join(name) if qualified else name[-1] for name in tables}
 

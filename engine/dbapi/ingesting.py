@@ -1,6 +1,6 @@
-"""A frame into a table, in the words of ADBC's `adbc_ingest`.
+"""This module loads a frame into a table, with the modes of ADBC's `adbc_ingest`.
 
-Promises: one statement takes all rows or none; `replace` keeps the old table if it fails.
+One statement inserts all rows atomically. If `replace` fails, the old table remains.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ _MODES = ("create", "append", "replace", "create_append")
 def ingest(
     runner: Runner, table: str, frame: object, mode: str, within: Sequence[str | None], *, temporary: bool
 ) -> int:
-    """Make a table of a frame, or add its rows by the names of its columns: how many. Raises errors.Error.
+    """Create a table from a frame, or append its rows by column name, and return the row count.
 
-    within: the database and the schema, as far as they are named.
+    `within` holds the database and schema names, each of which may be None. Raises errors.Error.
     """
     if mode not in _MODES:
         raise ProgrammingError(

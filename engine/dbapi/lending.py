@@ -1,10 +1,11 @@
-"""Frames of the calling program as temporary tables of its session: for one statement, or registered.
+"""This module exposes the caller's frames to its session as temporary tables, per statement or by registration.
 
-In this process DuckDB reads a frame where it is, by a view. A server gets a copy, and so does a stream, which a
-statement may have to read twice. Either way the engine sees something temporary, and knows what to do: logs and
-replicas get rows, and it takes no other right than that to make a temporary table.
-Promises: a table or view of the database goes before a variable, and a registered frame before both.
-Leaves to others: finding variables (`variables.py`), relations (`Runner.inline`).
+An embedded DuckDB reads a frame in place, through a view. Frames for a server are copied, and so are streams, which a
+statement may need to read twice. Either way the engine sees an ordinary temporary object: the WAL and replicas get
+rows, and only the privilege to create temporary tables is needed.
+
+A table or view takes precedence over a variable, and a registered frame over both. `variables.py` finds the variables,
+and `Runner.inline` handles relations.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from .registered import Registered, Relations
 from .sessions import AnySession
 
 Frames = Mapping[str, Any]
-"""Frames and relations, by the names that a statement has for them."""
+"""This type maps the names in a statement to frames and relations."""
 
 NO_ROWS = " WITH NO DATA"
 _DESCRIBES = re.compile(r"(?i)\s*describe\b")
@@ -43,25 +44,25 @@ AND (table_catalog = 'temp' OR (table_catalog = current_database() AND table_sch
 _AS_TEXTS = re.compile(
     r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
 )
-"""Types that a server does not take as Arrow."""
+"""This pattern matches the types that a server does not accept as Arrow."""
 
 
 class Lender:
-    """Those of one session."""
+    """A `Lender` tracks the frames and relations that are exposed to one session."""
 
     def __init__(self, session: AnySession) -> None:
         self._session = session
         self.lent: dict[str, bool] = {}
-        """What the last statement was given, by its name: whether as a copy."""
+        """This maps the name of each frame exposed to the last statement to whether it was copied."""
         self._registered: dict[str, bool] = {}
-        """The same for those that stay, by their folded names."""
+        """This maps the folded name of each registered frame to whether it was copied."""
         self.relations: Relations = {}
-        """Registered relations, which are no tables, but written into the statements that name them."""
+        """Registered relations are not tables. They are inlined into the statements that name them."""
         self._behind: dict[str, Frames] = {}
-        """By the folded name of a temporary view: what it was defined over."""
+        """This maps the folded name of a temporary view to the frames that it was defined over."""
 
     def capture(self, sql: str) -> dict[str, Any]:
-        """What the names in a statement mean that are not the database's. Raises errors.Error."""
+        """Return the frames and relations that the names in a statement refer to. Raises errors.Error."""
         found = variables.named_in(sql)
         if not (found or self.relations or self._behind):
             return found
@@ -79,7 +80,7 @@ class Lender:
         }
 
     def lend(self, sql: str, frames: Frames) -> str:
-        """Give the session frames for its next statement: the text of that. Raises errors.Error."""
+        """Expose frames to the session for one statement, and return the SQL to run. Raises errors.Error."""
         statement = Statement(sql)
         _check_does_not_keep(statement, frames)
         _check_differ(frames)
@@ -97,14 +98,14 @@ class Lender:
         return sql
 
     def take_back(self) -> None:
-        """Take away what the last statement was given, unless a failed transaction has to end first."""
+        """Remove the last statement's frames, unless a failed transaction must end first."""
         while self.lent and self._session.transaction_state != "failed":
             name, is_copy = next(iter(self.lent.items()))
             self._remove(name, is_copy=is_copy)
             del self.lent[name]
 
     def register(self, name: str, frame: object) -> None:
-        """Have a name mean a frame or a relation from now on. Raises errors.Error."""
+        """Register a frame or relation under a name. Raises errors.Error."""
         if not (variables.is_relation(frame) or variables.is_frame(frame)):
             raise no_frame(frame)
         self.unregister(name)
@@ -115,7 +116,7 @@ class Lender:
             self._registered[folded(name)] = self._is_copied(frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
-        """As `register`, but it hides nothing that the database has. Raises errors.Error."""
+        """Register a relation as a view, refusing to shadow a database object. Raises errors.Error."""
         self.take_back()
         is_registered = folded(name) in self.relations or folded(name) in self._registered
         is_taken = not replace if is_registered else bool(self._session.execute(_NAMED, [name]).fetchall())
@@ -130,7 +131,7 @@ class Lender:
         self.relations[folded(name)] = Registered(relation, is_view=True)
 
     def unregister(self, name: str) -> None:
-        """Have a name mean what it did before it was registered, if it was. Raises errors.Error."""
+        """Remove the registration of a name, if any. Raises errors.Error."""
         self.take_back()
         self.relations.pop(folded(name), None)
         if folded(name) in self._registered:
@@ -151,11 +152,12 @@ class Lender:
             self._session.give_back(name)
         else:
             self._session.execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}")
-            self._session.take_notices()  # That a ROLLBACK has taken it away is nothing to tell.
+            # Discard the notice that arises if a ROLLBACK already removed the table.
+            self._session.take_notices()
 
 
 def no_frame(value: object) -> ProgrammingError:
-    """That something cannot be read as a table."""
+    """Return the error for a value that cannot be read as a table."""
     return ProgrammingError(
         f"cannot read an object of type {type(value).__name__} as a table",
         sqlstate="22023",
@@ -174,7 +176,7 @@ def _check_differ(frames: Frames) -> None:
 
 
 def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
-    """Refuse a statement whose text is run later, by who may have no such variable."""
+    """Reject a statement whose SQL is stored and run later, when the variable may not exist."""
     is_definition = statement.kind is StatementKind.CREATE_DEFINITION
     if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
         made = folded((statement.target or ("",))[-1])
@@ -190,7 +192,7 @@ def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
 
 
 def _reading_as(statement: Statement, name: str, place: str) -> str:
-    """A CREATE TEMP TABLE of the name of a frame, which finds that under another one."""
+    """Rewrite a CREATE TEMP TABLE that is named like its source frame, so that it reads the frame from `place`."""
     text, parts = statement.text, statement.create_table
     query = parts.query or ""
     named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
@@ -198,14 +200,14 @@ def _reading_as(statement: Statement, name: str, place: str) -> str:
 
 
 def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None:
-    """Make a temporary table of a frame, with the types that DuckDB reads in it. Memory is bounded."""
+    """Copy a frame into a temporary table in bounded memory, with the types that DuckDB infers."""
     import pyarrow as pa
 
     if not variables.can_be_read_again(frame):
-        session.set_aside()  # It may be a result of this very session.
+        session.set_aside()  # The stream may be a result of this same session.
         frame = _opened(frame, has_rows=has_rows)
     with converter() as connection:
-        # A view of strings takes the bytes of all others along on its way.
+        # Sending a string view would also send the bytes of all other strings in its buffer.
         duck.execute(connection, "SET SESSION produce_arrow_string_view = false")
         duck.register(connection, "frame", frame)
         columns = columns_of(duck.relation(connection, "FROM frame", None))
@@ -223,7 +225,7 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
 
 
 def _opened(stream: Any, *, has_rows: bool) -> Any:
-    """A stream or a scanner as what can be asked for its schema without losing rows. Else it stays unread."""
+    """Wrap a stream or scanner so that reading its schema loses no rows. Without `has_rows`, leave it unread."""
     import pyarrow as pa
 
     if not hasattr(stream, "__arrow_c_stream__"):
@@ -232,12 +234,12 @@ def _opened(stream: Any, *, has_rows: bool) -> Any:
         is_open = isinstance(stream, pa.RecordBatchReader)
         reader = stream if is_open else pa.RecordBatchReader.from_stream(stream)
     except pa.ArrowInvalid:
-        return stream  # It is a single column, which DuckDB knows how to name.
+        return stream  # The stream is a single column, which DuckDB knows how to name.
     return reader if has_rows else reader.schema.empty_table()
 
 
 def _cast(columns: Sequence[Column], wanted: Sequence[Column]) -> str:
-    """A select list of columns with the types of others."""
+    """Return a select list that casts `columns` to the types of `wanted`."""
     return ", ".join(
         name if one.type == other.type else f"CAST({name} AS {other.type}) AS {name}"
         for one, other in zip(columns, wanted, strict=True)

@@ -1,6 +1,6 @@
-"""What the module `duckraft` has by the names that the module `duckdb` has it by.
+"""This module defines the members of `duckraft` that mirror those of the `duckdb` module.
 
-Its functions are the methods of a connection: of the default one, or of that which is given as `connection=`.
+Its functions call methods of the default connection, or of the one passed as `connection=`.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _MISSING = {
 
 
 class ExplainType(Enum):
-    """What `Relation.explain` takes."""
+    """An `ExplainType` selects the mode of `Relation.explain`."""
 
     STANDARD = 0
     ANALYZE = 1
@@ -122,7 +122,7 @@ MEMBERS: dict[str, Any] = {
 
 
 def member(name: str) -> Any:
-    """What has this name. Raises AttributeError, with a hint if DuckDB has it."""
+    """Return the module member `name`. Raises AttributeError, with a hint if DuckDB has such a member."""
     if name in MEMBERS:
         return MEMBERS[name]
     if isinstance(refused := _PUBLIC.get(name), Missing):

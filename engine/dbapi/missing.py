@@ -1,4 +1,4 @@
-"""What DuckDB's Python client has and this one has not: whoever asks for it is told so, by name, and what to do."""
+"""This module reports unsupported members of DuckDB's Python client by name, and suggests an alternative."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from ..errors import NotSupportedError
 
 
 class MissingError(NotSupportedError, AttributeError):
-    """Also an AttributeError, so that `hasattr` and `getattr` with a default tell the truth."""
+    """`MissingError` is also an AttributeError, so that `hasattr` and `getattr` with a default work."""
 
 
 def missing(name: str, hint: str) -> MissingError:
-    """The error for a member. Its hint is in the message too, which is all that a traceback shows."""
+    """Return the error for an unsupported member. The message includes the hint, so that tracebacks show it."""
     return MissingError(f"duckraft does not support DuckDB's {name}. {hint}", hint=hint)
 
 
 class Missing:
-    """A member of a class that is not there. hint: what to do in its place."""
+    """`Missing` is a descriptor for an unsupported member. `hint` says what to use instead."""
 
     def __init__(self, hint: str) -> None:
         self.hint = hint
@@ -32,5 +32,5 @@ class Missing:
         raise self.error()
 
     def error(self) -> MissingError:
-        """What asking for it raises."""
+        """Return the error that accessing the member raises."""
         return missing(f"{self._name}()", self.hint)

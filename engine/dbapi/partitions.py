@@ -1,12 +1,12 @@
-"""The rows of a query in parts, which other threads, processes and machines read at the same time.
+"""This module splits a query's rows into partitions that threads, processes and machines read in parallel.
 
     with connection.partitions("SELECT * FROM orders") as parts:
         tables = list(pool.map(Partition.to_arrow_table, parts))
 
-Promises: a part can be pickled, and read as often as wanted until its partitions are closed; it then has the same rows,
-and as a table in the same order. A read gives all of them or raises. Where a node is lost, another one that has the
-shard is asked.
-Leaves to others: what the parts are, and their moment (`cluster/partitions`); the way to a server (`Reach`).
+A partition can be pickled, and read repeatedly until its `Partitions` are closed. Every read returns the same rows, as
+a table also in the same order, or raises an error. If a node is lost, another replica of the shard is tried.
+
+`cluster/partitions` defines the partitions and their snapshot, and a `Reach` connects to the servers.
 """
 
 from __future__ import annotations
@@ -36,35 +36,35 @@ if TYPE_CHECKING:
 
 
 class Reach(Protocol):
-    """How another process gets sessions at the servers of a connection. It can be pickled."""
+    """A `Reach` lets another process open sessions on a connection's servers. It can be pickled."""
 
     def session(self, address: str | None) -> AnySession:
-        """A new one at the node with this `HOST:PORT`; None for where the URL says. Raises OperationalError."""
+        """Open a session on the node at `HOST:PORT`, or at the connection's URL for None. Raises OperationalError."""
         ...
 
 
 class _Road(Protocol):
-    """One way to the rows of a partition."""
+    """A `_Road` is one place from which a partition's rows can be read."""
 
     @property
     def ticket(self) -> str:
-        """What it asks for, which no road of another partition does."""
+        """Return the ticket for the rows, which is unique to the partition."""
         ...
 
     def batches(self) -> Generator[pa.RecordBatch]:
-        """All of them. Raises errors.Error."""
+        """Yield all batches of the partition. Raises errors.Error."""
         ...
 
 
 class Partition:
-    """A part of the rows of a query.
+    """A `Partition` is one part of a query's rows.
 
-    shard: its number in the table; None for all that a group has, or for the one part of a query that the shards cannot
-    answer alone. group: that which has it, for a table over groups. node: that which is asked for it first; None
-    without a cluster. schema: of its rows.
+    `shard` is its shard number in the table. It is None for a whole group, and for the single partition of a query that
+    the shards cannot answer alone. `group` is its replication group, for a distributed table. `node` is the node that
+    is tried first, or None without a cluster.
     """
 
-    # No dataclass: Dask would take it apart, connection and all.
+    # This is not a dataclass, because Dask would traverse its fields, including the connection.
     def __init__(
         self,
         shard: int | None,
@@ -80,10 +80,10 @@ class Partition:
         self.schema = schema
         self._roads = roads
         self._connection = connection
-        """Whose session keeps the rows: it must not be collected as garbage while a part is around."""
+        """This connection's session holds the rows, so it must not be garbage-collected while the partition exists."""
 
     def batches(self) -> Iterator[pa.RecordBatch]:
-        """The rows as they come, in bounded memory. Raises errors.Error, also if their node is lost after the first."""
+        """Stream the rows in bounded memory. Raises errors.Error, also if the node is lost after the first batch."""
         for road in self._roads:
             with closing(road.batches()) as batches:
                 try:
@@ -96,14 +96,14 @@ class Partition:
                 return
 
     def to_arrow_reader(self) -> pa.RecordBatchReader:
-        """As `batches`, with the schema."""
+        """Return `batches` as an Arrow reader."""
         return pa.RecordBatchReader.from_batches(self.schema, self.batches())
 
     def to_arrow_table(self, *, ordered: bool = True) -> pa.Table:
-        """All rows. It begins anew at another node if one is lost meanwhile. Raises errors.Error.
+        """Return all rows, starting over on another node if one is lost. Raises errors.Error.
 
-        ordered: in the same order at each read, which costs a sort. Ray relies on that when it retries a task: it skips
-        as many blocks as the failed attempt has delivered.
+        `ordered` gives every read the same order, at the cost of a sort. Ray relies on that when it retries a task,
+        since it skips as many blocks as the failed attempt delivered.
         """
         for road in self._roads:
             try:
@@ -114,7 +114,7 @@ class Partition:
             else:
                 break
         table = pa.Table.from_batches(batches, self.schema)
-        is_in_file = self.shard is None and self.group is None  # There it has the order of its query.
+        is_in_file = self.shard is None and self.group is None  # The file keeps the query's order.
         return sorted_rows(table) if ordered and not is_in_file else table
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
@@ -134,9 +134,9 @@ class Partition:
 
 
 class Partitions(Sequence[Partition]):
-    """Made by `Connection.partitions`. Also a context manager, which closes it.
+    """`Partitions` is the result of `Connection.partitions`. As a context manager, it closes on exit.
 
-    schema: of the rows of each. Raises errors.Error.
+    All partitions have the same `schema`. Raises errors.Error.
     """
 
     def __init__(self, connection: Connection, sql: str, parameters: Parameters = None) -> None:
@@ -170,10 +170,10 @@ class Partitions(Sequence[Partition]):
         return f"Partitions({self._parts})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return list, (self._parts,)  # Only this process can close them.
+        return list, (self._parts,)  # Only this process can close the partitions.
 
     def close(self) -> None:
-        """No read begins any more, and the nodes give their snapshots up. Closing twice is fine."""
+        """Prevent new reads, and release the snapshots on the nodes. This is idempotent."""
         close_named(self._connection, self._name)
 
     def __enter__(self) -> Partitions:
@@ -184,13 +184,13 @@ class Partitions(Sequence[Partition]):
 
 
 def close_named(connection: Connection, name: str) -> None:
-    """End partitions or a sink. Where the connection is closed or lost, they have ended with it."""
+    """Close partitions or a sink by name. If the connection is closed or lost, they have already ended."""
     with suppress(InterfaceError, OperationalError):
         connection.cursor().execute(statement_of(Verb.CLOSE, name))
 
 
 def _roads(reach: Reach, addresses: Sequence[str | None], tickets: Sequence[str]) -> list[_Road]:
-    """To each node itself, and then by the way that the connection has taken, which may be the only one."""
+    """Return a source for each node, then fallbacks through the connection's URL, which may be the only way in."""
     direct = [_AtServer(reach, *one) for one in zip(addresses, tickets, strict=True) if one[0] is not None]
     return [*direct, *(_AtServer(reach, None, ticket) for ticket in dict.fromkeys(tickets))]
 
@@ -216,7 +216,7 @@ class _InFile:
 
 
 class _InProcess:
-    """A part of an embedded database. No other process can open that, so the rows go into a file when it is pickled."""
+    """This source reads an embedded database. No other process can open that, so pickling writes the rows to a file."""
 
     def __init__(self, database: Database, ticket: str, schema: pa.Schema, files: RowFiles) -> None:
         self._database = database

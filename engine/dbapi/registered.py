@@ -1,8 +1,7 @@
-"""Relations that a connection knows by a name: those of `register`, and views of relations over frames.
+"""This module guards a connection's named relations: registered ones, and views of relations over frames.
 
-The session knows nothing of them, since they are written into the statements that read them. Promises: no statement
-changes a table that one of them hides, and DROP VIEW ends one.
-Leaves to others: writing them in (`relations/naming.py`).
+The session does not know them, because `relations/naming.py` inlines them into statements. No statement may modify a
+table that one of them shadows, and DROP VIEW removes one.
 """
 
 from __future__ import annotations
@@ -19,24 +18,24 @@ from ..parser.target import name_of_target, start_of_target
 
 _VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"})
 _PLACES = ((), ("main",), ("temp",), ("temp", "main"))
-"""With which a name means something temporary, if there is such a thing."""
+"""With these qualifiers, a name refers to a temporary object if one exists."""
 _OF_TABLES = frozenset({"TABLE", "VIEW", "COLUMN", "INDEX", "TRIGGER"})
 _DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT"})
 
 
 class Registered(NamedTuple):
-    """is_view: it was made by `create_view`, and so stands for a lasting view, not for a temporary one."""
+    """This is a named relation. `is_view` marks one from `create_view`, which stands in for a permanent view."""
 
     relation: object
     is_view: bool
 
 
 Relations = dict[str, Registered]
-"""By their folded names."""
+"""This type maps folded names to registered relations."""
 
 
 def ended_by(statement: Statement, relations: Relations) -> str | None:
-    """The name of the one that a statement drops, or replaces by a view. Raises errors.Error."""
+    """Return the name of the relation that a statement drops or replaces with a view, or None. Raises errors.Error."""
     if statement.object_kind != "VIEW":
         return None
     names = list(_targets(statement))
@@ -48,7 +47,7 @@ def ended_by(statement: Statement, relations: Relations) -> str | None:
 
 
 def check_targets(statement: Statement, relations: Relations) -> None:
-    """Refuse a statement that would change one, or make something else of its name. Raises errors.Error."""
+    """Reject a statement that would modify a registered relation or reuse its name. Raises errors.Error."""
     is_made = statement.kind is StatementKind.CREATE_TABLE or (
         statement.kind is StatementKind.CREATE_DEFINITION and statement.object_kind == "VIEW"
     )
@@ -72,12 +71,13 @@ def check_targets(statement: Statement, relations: Relations) -> None:
 
 
 def _meant(name: tuple[str, ...], relations: Relations) -> str | None:
+    """Return the key of the registered relation that `name` refers to, or None."""
     *place, last = map(folded, name)
     return last if last in relations and tuple(place) in _PLACES else None
 
 
 def _targets(statement: Statement) -> Iterator[tuple[str, ...]]:
-    """The tables and views that it changes or defines, also behind EXPLAIN, PREPARE or WITH."""
+    """Yield the tables and views that a statement writes or defines, also inside EXPLAIN, PREPARE or WITH."""
     text = statement.text[statement.body_start :]
     lexemes = significant(text)
     verb = lexemes[0].upper if lexemes else ""

@@ -1,7 +1,7 @@
-"""The statements of a connection, on their way to its session.
+"""This module passes a connection's statements to its session.
 
-Promises: one call at a time, whichever threads make them; a transaction where `autocommit` is off; of a text with
-several statements, the rows of the last that has any. Leaves to others: what is done with the rows (`fetching.py`).
+It serializes calls across threads, and begins transactions when `autocommit` is off. For several statements in one
+string, it returns the result of the last one that has rows. `fetching.py` reads the rows.
 """
 
 from __future__ import annotations
@@ -37,60 +37,60 @@ _DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
 
 
 Message = tuple[type[Warning], Warning]
-"""As PEP 249 has it in `messages`."""
+"""This is the type of an item in PEP 249's `messages`."""
 Inline = Callable[[str, Parameters, dict[str, Any]], tuple[str, Parameters, dict[str, Any]]]
-"""Writes the relations that a statement names into it: its text, its parameters, and the frames that it reads then."""
+"""An `Inline` expands the relations that a statement names, and returns its new SQL, parameters and frames."""
 
 _FILLING = "frame of the caller"
 
 
 class Runner:
-    """Runs the statements of one connection, and of its cursors and relations."""
+    """A `Runner` runs the statements of one connection, including those of its cursors and relations."""
 
     def __init__(self, session: AnySession, autocommit: bool) -> None:
         self.session = session
         self.autocommit = autocommit
         self.lock = threading.RLock()
-        """Held for each call but `cancel` and `close`."""
+        """Every call except `cancel` and `close` holds this lock."""
         self.begun = False
-        """Whether the open transaction was begun by itself, and has changed nothing so far."""
+        """This is true if the open transaction began implicitly and has not written anything yet."""
         self.inline: Inline | None = None
         self.functions = Functions(session)
         self._lender = Lender(session)
 
     def transact(self, sql: str, messages: list[Message]) -> None:
-        """Run a statement about transactions, and keep what it has to tell."""
+        """Run a transaction control statement, and replace `messages` with its notices."""
         messages.clear()
         self._lender.take_back()
         self.session.execute(sql)
         messages += _messages(self.session.take_notices())
 
     def capture(self, sql: str) -> dict[str, Any]:
-        """The caller's frames and relations that a statement names, and registered relations. Raises errors.Error."""
+        """Return the caller's frames and relations, registered or not, that a statement names. Raises errors.Error."""
         with self.lock:
             return self._lender.capture(sql)
 
     def register(self, name: str, frame: object) -> None:
-        """Have a name mean a frame or a relation in all statements from now on. Raises errors.Error."""
+        """Register a frame or relation under a name for all later statements. Raises errors.Error."""
         with self.lock:
             self._lender.register(_checked(name), frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
-        """As `register`, for a name that no table or view has. Raises errors.Error."""
+        """Register a relation as a view, under a name that no table or view has. Raises errors.Error."""
         with self.lock:
             self._lender.create_view(name, relation, replace=replace)
 
     def unregister(self, name: str) -> None:
-        """Undo that, if it was done. Raises errors.Error."""
+        """Remove the registration of a name, if any. Raises errors.Error."""
         with self.lock:
             self._lender.unregister(_checked(name))
 
     def append(self, table: str, frame: object, *, by_name: bool = False) -> int:
-        """Insert the rows of a frame into a table, whose name is SQL: how many. Raises errors.Error."""
+        """Insert a frame into `table`, given as SQL, and return the row count. Raises errors.Error."""
         return self.fill(f"INSERT INTO {table}{' BY NAME' if by_name else ''}", frame)
 
     def fill(self, head: str, frame: object, *, has_rows: bool = True) -> int:
-        """Run a statement that ends with a query of the rows of a frame: how many. Raises errors.Error."""
+        """Run `head` followed by a query of the frame, and return the row count. Raises errors.Error."""
         if not (is_frame(frame) or is_relation(frame)):
             raise no_frame(frame)
         return self.run(
@@ -108,9 +108,9 @@ class Runner:
         frames: Frames | None = None,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Run the statements of a text: the result of the last query. What they tell is added to `messages`.
+        """Run the statements in `sql`, add their notices to `messages`, and return the last query's result.
 
-        frames: what its names mean, in place of the caller's variables. arrow: as the session takes it.
+        `frames` is used instead of the caller's variables to resolve names. `arrow` is passed to the session.
         """
         sql, parameters = _checked(sql), _given(parameters)
         with self.lock:
@@ -134,7 +134,7 @@ class Runner:
     def run_around(
         self, around: Callable[[str], str], query: str, parameters: Parameters, messages: list[Message]
     ) -> Result:
-        """Run what `around` makes of a query, with the frames that the query names. Raises errors.Error."""
+        """Run the statement `around(query)`, with the frames that the query names. Raises errors.Error."""
         with self.lock:
             query, parameters = self._prepared(_checked(query), _given(parameters), None)
             result = self.session.execute(around(query), parameters)
@@ -150,7 +150,7 @@ class Runner:
         frames: Frames | None,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
+        """Run one statement, beginning a transaction if needed. `offset` is its position in the user's SQL."""
         relations = self._lender.relations
         try:
             ended = ended_by(Statement(sql), relations) if relations else None
@@ -171,11 +171,11 @@ class Runner:
             messages += _messages(notices)
         if self._lender.lent and not result.streaming:
             with suppress(Error):  # The statement has succeeded; the next one tries again.
-                self._lender.take_back()  # At once: a copy takes memory.
+                self._lender.take_back()  # Do it now, because a copy takes memory.
         return result
 
     def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
-        """Give a statement its transaction and its frames: the text and the parameters with which it runs."""
+        """Set up a statement's transaction and frames, and return the SQL and parameters to run."""
         if self._lender.lent:
             self._lender.take_back()
         if self._lender.relations:
@@ -191,7 +191,7 @@ class Runner:
         return self._lender.lend(sql, frames) if frames else sql, parameters
 
     def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
-        """Run a statement for each set of parameters, in a transaction. The result tells how many rows were changed."""
+        """Run a statement for each set of parameters in a transaction. The result has the total row count."""
         if not isinstance(seq_of_parameters, Iterable):
             raise _no_parameters(seq_of_parameters)
         sql, sets = _checked(sql), [_given(parameters) for parameters in seq_of_parameters]
@@ -203,20 +203,21 @@ class Runner:
         return Result((), "", rowcount=count)
 
     def _before(self, sql: str) -> None:
-        """Begin the transaction that a statement wants where `autocommit` is off, or end one that it cannot be in."""
+        """With `autocommit` off, begin a transaction for a statement, or commit an implicit read-only one before DDL.
+        """
         kind = classify(sql).kind
         if not self.session.in_transaction:
             if kind in _READS or kind in _CHANGES:
                 self.session.execute("BEGIN")
                 self.begun = kind in _READS
         elif kind in _DEFINITIONS and self.begun:
-            self.session.execute("COMMIT")  # It has only read.
+            self.session.execute("COMMIT")  # The transaction has only read.
         elif kind not in _READS:
             self.begun = False
 
 
 def _read_out(result: Result | None) -> None:
-    """Run a query to its end whose rows nobody gets: it may fail, or draw numbers, with any of them."""
+    """Drain a discarded result, since any of its rows may raise an error or advance a sequence."""
     if result is not None:
         with closing(result):
             while result.fetchmany(BATCH_ROWS):
@@ -224,22 +225,22 @@ def _read_out(result: Result | None) -> None:
 
 
 def _messages(notices: list[Notice]) -> list[Message]:
-    """What statements had to tell."""
+    """Convert notices to PEP 249 messages."""
     return [(Warning, Warning(notice)) for notice in notices]
 
 
 def _checked(sql: str) -> str:
-    """The text of a statement. Raises ProgrammingError (42601) for what is no text."""
+    """Return `sql`, or raise ProgrammingError (42601) if it is not a string."""
     if not isinstance(sql, str):
         raise ProgrammingError(f"statement must be a str, not {type(sql).__name__}", sqlstate="42601")
     return sql
 
 
 def _given(parameters: Parameters) -> Parameters:
-    """Parameters as a list or a dict; None if there are none. Raises ProgrammingError (22023) for what is neither."""
+    """Normalize parameters to a list, a dict, or None if empty. Raises ProgrammingError (22023) for other types."""
     if parameters is None:
         return None
-    if type(parameters) in (list, tuple):  # Asking an abstract class takes much longer.
+    if type(parameters) in (list, tuple):  # Checking against an abstract class is much slower.
         return list(parameters) or None
     if isinstance(parameters, Mapping):
         return dict(parameters) or None

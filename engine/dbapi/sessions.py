@@ -1,4 +1,4 @@
-"""What a connection needs of a database and of its session, be they in this process or on a server."""
+"""This module defines the interfaces that a connection needs from an embedded or remote database and session."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 
 
 class AnySession(Protocol):
-    """A session of a database, wherever that is: `Session`, or one of `proxy/client`."""
+    """`AnySession` is the interface shared by `Session` and the remote sessions of `proxy/client`."""
 
     @property
     def in_transaction(self) -> bool:
-        """Whether BEGIN was executed and no end of the transaction since."""
+        """Return whether an explicit transaction has begun and not yet ended."""
         ...
 
     @property
     def transaction_state(self) -> str:
-        """Of the transaction that BEGIN has begun: `none`, `open` or `failed`."""
+        """Return the state of the explicit transaction: `none`, `open` or `failed`."""
         ...
 
     def execute(
@@ -37,37 +37,37 @@ class AnySession(Protocol):
         *,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Run one statement. rows: what it reads as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        """Run one statement, which can read `rows` as `storage.rows.HANDED_IN`. Raises errors.Error."""
         ...
 
     def undefined(self, names: Sequence[str]) -> list[str]:
-        """Those of some names that may be given to frames: no table or view has them. Raises errors.Error."""
+        """Return the `names` that no table or view has, and that frames may therefore use. Raises errors.Error."""
         ...
 
     def set_aside(self) -> None:
-        """Have the rows that are left of the last statement wait where the next one does not disturb them."""
+        """Buffer the last statement's unread rows, so that the next statement does not disturb them."""
         ...
 
     def take_notices(self) -> list[Notice]:
-        """What there is to tell about the statements that succeeded since the last call."""
+        """Return and clear the notices of the statements that succeeded since the last call."""
         ...
 
     def cancel(self) -> None:
-        """Stop the statement that runs. May be called from any thread."""
+        """Cancel the running statement. Any thread may call this."""
         ...
 
     def close(self) -> None:
-        """End it."""
+        """Close the session."""
         ...
 
 
 class AnyDatabase(Protocol):
-    """A database, wherever it is: `Database`, or one of `proxy/client`."""
+    """`AnyDatabase` is the interface shared by `Database` and the remote databases of `proxy/client`."""
 
     def session(self) -> AnySession:
-        """A new session."""
+        """Open a new session."""
         ...
 
     def close(self) -> None:
-        """Close it with all its sessions."""
+        """Close the database and all its sessions."""
         ...

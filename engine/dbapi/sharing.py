@@ -1,8 +1,8 @@
-"""The databases that several connections of this process share: those in directories, and those in memory with a name.
+"""This module shares on-disk and named in-memory databases among the connections of a process.
 
-Promises: a directory is one database however its path is written. It is open from its first `Share` until its last was
-closed or became garbage. A forked process knows none of its parent's. Leaves to others: keeping other processes out
-(`storage/directory.py`).
+A directory is one database however its path is spelled. It stays open from its first `Share` until the last one is
+closed or garbage-collected. A forked process inherits none of its parent's databases. `storage/directory.py` locks out
+other processes.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ IN_MEMORY = ":memory:"
 
 @dataclass(eq=False)
 class _Shared:
-    """A place for a database.
+    """A `_Shared` is the registry entry of one database.
 
-    key: a name, or a path without links. lock: held while the database is opened or closed. takers: who have it, or
-    wait for it. directory: the device and inode that the path led to.
+    `key` is its name or resolved path. `lock` is held while it is opened or closed. `takers` counts the handles that
+    have it or wait for it. `directory` is the device and inode that the path led to.
     """
 
     key: str
@@ -45,13 +45,13 @@ class _Shared:
 
     @property
     def has_lost_directory(self) -> bool:
-        """Whether that was removed since it was opened, or another one put in its place."""
+        """Return whether the directory has been removed or replaced since it was opened."""
         return self.directory is not None and self.directory != _identity(self.key)
 
 
 @dataclass(eq=False)
 class _Taken:
-    """What one `Share` must give back."""
+    """A `_Taken` holds the resources that one `Share` must release."""
 
     shared: _Shared
     sessions: weakref.WeakSet[Session] = field(default_factory=weakref.WeakSet)
@@ -61,15 +61,16 @@ class _Taken:
 _lock = threading.Lock()
 _places: dict[str, _Shared] = {}
 _dropped: deque[_Taken] = deque()
-"""Of shares that became garbage. That may happen in any thread, with any lock held, so another gives them back."""
+"""Another thread releases these garbage-collected handles, as a finalizer may run anywhere, with any lock held."""
 _tidying = threading.Lock()
 _has_ended = False
 
 
 class Share:
-    """One hold on a database, for a connection and its duplicates. Raises as `Database.open`, and ConnectionException.
+    """A `Share` is a counted reference to a database, for a connection and its duplicates.
 
-    place: a directory, or `:memory:` and a name. options: of `Database.open`; None for what was not asked for.
+    `place` is a directory, or `:memory:` followed by a name. `options` go to `Database.open`, with None for unspecified
+    ones. Raises like `Database.open`, and ConnectionException.
     """
 
     def __init__(self, place: str | Path, options: Mapping[str, Any]) -> None:
@@ -89,11 +90,11 @@ class Share:
             _give_back(self._taken)
             raise
         self._when_garbage = weakref.finalize(self, _drop, self._taken)
-        self._when_garbage.atexit = False  # What was committed is in the logs.
+        self._when_garbage.atexit = False  # All commits are already in the WAL.
         self._is_closed = False
 
     def session(self) -> Session:
-        """A new session."""
+        """Open a new session."""
         if self._is_closed:
             raise InterfaceError("the database is closed")
         session = self.database.session()
@@ -101,11 +102,11 @@ class Share:
         return session
 
     def keep(self) -> None:
-        """Hold on even as garbage: the program has got the database or a session, and may use it without us."""
+        """Keep the database open after garbage collection, because the program uses it or a session directly."""
         self._when_garbage.detach()
 
     def close(self) -> None:
-        """Close its sessions, and the database if nobody else has it. Closing twice is fine."""
+        """Close this handle's sessions, and the database if this is its last handle. This is idempotent."""
         with _lock:
             was_closed, self._is_closed = self._is_closed, True
         if not was_closed:
@@ -164,15 +165,15 @@ def _give_back(taken: _Taken) -> None:
 def _drop(taken: _Taken) -> None:
     if taken.process == os.getpid() and not _has_ended:
         _dropped.append(taken)
-        with suppress(RuntimeError):  # No thread is to be had: it is left to who connects or closes next.
+        with suppress(RuntimeError):  # If no thread can start, the next connect or close cleans up.
             _thread.start_new_thread(_tidy, ())  # `threading` takes locks.
 
 
 def _tidy() -> None:
-    """Give back what became garbage, or wait for who does."""
+    """Release the garbage-collected handles, or wait for the thread that is doing so."""
     with _tidying:
         while _dropped:
-            with suppress(Error):  # Nobody is left to be told, and the logs have what the files may lack.
+            with suppress(Error):  # There is no caller to report to, and the WAL has whatever the files lack.
                 taken = _dropped.popleft()
                 if not taken.shared.has_lost_directory:  # Closing would write into another database.
                     _give_back(taken)
@@ -186,7 +187,7 @@ def _forget() -> None:
 
 
 def _end() -> None:
-    """The interpreter must not end under a thread that is inside DuckDB: wait for it, and let none begin."""
+    """Wait for cleanup threads and prevent new ones, since the interpreter must not exit while one is in DuckDB."""
     global _has_ended
     _has_ended = True
     _tidy()

@@ -1,12 +1,12 @@
-"""Rows for one table from many threads, processes and machines at the same time: all of them go in, or none.
+"""This module loads one table atomically from many threads, processes and machines in parallel.
 
     with connection.sink("orders") as sink:
         receipts = list(pool.map(sink.write, frames))
         sink.commit(receipts)
 
-Promises: a sink can be pickled, and its copies written to. Nobody sees a row before the commit, and only those of the
-receipts then, each once: what a task has written before it failed or was run again is left out.
-Leaves to others: keeping the rows, inserting them (`cluster/partitions/sinks.py`).
+A sink can be pickled, and its copies written to. No row is visible before the commit, which inserts the rows of each
+given receipt exactly once. Rows from failed or superseded task attempts are thus left out.
+`cluster/partitions/sinks.py` stages and inserts the rows.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ OnConflict = Literal["error", "ignore", "replace"]
 
 
 class Sink:
-    """Made by `Connection.sink`. Also a context manager. Any thread may write. Raises errors.Error."""
+    """A `Sink` comes from `Connection.sink`, and is a context manager. Any thread may write. Raises errors.Error."""
 
     def __init__(self, connection: Connection, table: str, on_conflict: OnConflict = "error") -> None:
         self.table = table
@@ -59,9 +59,9 @@ class Sink:
         )
 
     def write(self, rows: Any) -> str:
-        """Bring rows, and get the receipt for them. Their columns go by name; those that are missing get defaults.
+        """Stage rows and return their receipt. Columns match by name, and missing ones get their defaults.
 
-        rows: a DataFrame, anything of Arrow, or an iterable of record batches. Raises errors.Error.
+        `rows` is a DataFrame, an Arrow object or an iterable of record batches. Raises errors.Error.
         """
         try:
             reader = _reader(rows, self._types.keys())
@@ -94,9 +94,10 @@ class Sink:
             )
 
     def commit(self, receipts: Iterable[str]) -> int:
-        """Insert the rows of these receipts, and close. Returns how many there were.
+        """Insert the rows of these receipts, close the sink, and return the row count.
 
-        Inside a transaction of the connection it is a part of that. Raises errors.Error; the sink stays open then.
+        The insert joins the connection's open transaction, if any. Raises errors.Error, in which case the sink stays
+        open.
         """
         listed = None if isinstance(receipts, str) else list(receipts)
         if listed is None or not all(isinstance(receipt, str) for receipt in listed):
@@ -113,7 +114,7 @@ class Sink:
         return count
 
     def close(self) -> None:
-        """Give up the rows that were not committed. Closing twice is fine."""
+        """Discard the uncommitted rows. This is idempotent."""
         self._is_over = True
         close_named(self._own_connection(), self._name)
 
@@ -148,14 +149,14 @@ class Sink:
 
 @dataclass(frozen=True, slots=True)
 class _AtServer:
-    """A sink at the node of its connection. address: of that node, if it is known."""
+    """This class stages rows on the connection's node, whose `address` is None if unknown."""
 
     reach: Reach
     address: str | None
     name: str
 
     def add(self, schema: pa.Schema, batches: Iterable[pa.RecordBatch]) -> tuple[str, int]:
-        """As `RowFiles.add`."""
+        """Stage batches like `RowFiles.add`, and return the receipt and row count."""
         rows = pa.RecordBatchReader.from_batches(schema, batches)
         with closing(self._session()) as session:
             [(receipt, count)] = session.execute(statement_of(Verb.WRITE, self.name), None, rows).fetchall()
@@ -171,7 +172,7 @@ class _AtServer:
 
 
 def _reader(rows: Any, columns: Collection[str]) -> pa.RecordBatchReader | None:
-    """Rows of any kind as Arrow; None for an iterable without a batch. columns: the table's, in lower case."""
+    """Convert rows to an Arrow reader, or None for an empty iterable. `columns` are the table's, in lower case."""
     pandas = sys.modules.get("pandas")
     if pandas is not None and isinstance(rows, pandas.DataFrame):
         levels = [name for name in rows.index.names if str(name).lower() in columns and name not in rows]

@@ -1,4 +1,4 @@
-"""The changes of tables, as a program follows them.
+"""This module is the Python API for change streams.
 
     with connection.subscribe("orders", after=stored) as subscription:
         for transaction in subscription:
@@ -6,10 +6,11 @@
                 ...
             stored = transaction.position
 
-Promises: each change comes once and in order, also where a server was lost in the middle of a transaction: the next one
-gives its rows in the same order, and those that were had are passed over. Only rows that a program leaves unread are
-kept in memory.
-Leaves to others: what the rows are (`cdc/stream/`), finding a server (`proxy/client/`).
+Each change is delivered once and in order, even if a server is lost in the middle of a transaction: the next server
+sends its rows in the same order, and those already received are skipped. Only rows that the program leaves unread are
+buffered.
+
+`cdc/stream/` produces the rows, and `proxy/client/` finds a server.
 """
 
 from __future__ import annotations
@@ -38,12 +39,12 @@ _POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(LEADING))
 _ENDS = (RowKind.COMMIT, RowKind.PROGRESS)
 _AGAIN_S = 0.25
 _PASSING = ("08001", "08006", "40003", "53300", "57P03", "58030")
-"""Of servers and stores that are away, and of places that a lost connection has not given up yet."""
+"""These transient SQLSTATEs mean that a server or store is down, or that a lost connection still holds its slot."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """Of one row. old, new: its values by column; None before an insert or snapshot, and behind a delete."""
+    """A `Change` has one row's values by column. `old` is None for an insert or snapshot, and `new` for a delete."""
 
     table: str
     kind: Literal["snapshot", "insert", "update", "delete"]
@@ -52,9 +53,9 @@ class Change:
 
 
 class Transaction:
-    """What was committed together; iterate for its changes, once. One without any tells how far the stream has come.
+    """A `Transaction` iterates once over changes that were committed together. An empty one reports progress.
 
-    position: from which to go on, once all its changes are dealt with. id: None where no single commit stands for it.
+    Resume from `position` once all its changes are processed. `id` is None if it corresponds to no single commit.
     """
 
     def __init__(self, first: Row, changes: Iterator[Change]) -> None:
@@ -75,10 +76,10 @@ class Transaction:
 
 
 class Subscription:
-    """An iterator of transactions, with a session of its own. Also a context manager, which closes it.
+    """A `Subscription` iterates over transactions in its own session. As a context manager, it closes on exit.
 
-    position: that of the last transaction whose changes were all read, or the one that was given. position_behind:
-    after an error that says that a definition has changed, from where to go on.
+    `position` is that of the last fully read transaction, or the starting position. After an error caused by a schema
+    change, `position_behind` is the position from which to resume.
     """
 
     def __init__(self, connection: Connection, asked: Subscribe, patience_s: float) -> None:
@@ -94,7 +95,7 @@ class Subscription:
         self._columns: dict[str | None, list[tuple[int, str]]] = {}
         self._current: Transaction | None = None
         self._had = 0
-        """How many rows of the current transaction were read."""
+        """This counts the rows of the current transaction that have been read."""
         self._failure: Error | None = None
         self._is_closed = threading.Event()
         try:
@@ -108,7 +109,7 @@ class Subscription:
         return self
 
     def __next__(self) -> Transaction:
-        """Wait for the next one. Raises errors.Error."""
+        """Wait for the next transaction. Raises errors.Error."""
         if self._current is not None:
             self._current._kept.extend(self._current._changes)
             self._current = None
@@ -122,7 +123,7 @@ class Subscription:
         return self._current
 
     def close(self) -> None:
-        """End it. Any thread may: who waits for the next transaction gets none. Closing twice is fine."""
+        """Close the subscription from any thread, which ends a waiting iteration. This is idempotent."""
         self._is_closed.set()
         self._hang_up()
 
@@ -156,7 +157,7 @@ class Subscription:
         self._asked = replace(self._asked, position=self.position, with_snapshot=False)
 
     def _row(self) -> Row | None:
-        """The next one, from whichever server; None at the end."""
+        """Return the next row, reconnecting if necessary, or None at the end."""
         if self._failure is not None:
             raise self._failure
         gives_up_at = None
@@ -189,7 +190,7 @@ class Subscription:
         return row
 
     def _pass_over(self) -> None:
-        """Read what was had before the connection was lost."""
+        """Skip the rows that were received before the connection was lost."""
         had, self._had = self._had, 0
         try:
             while self._had < had and self._read() is not None:
@@ -199,7 +200,7 @@ class Subscription:
 
     def _connect(self) -> None:
         self._connection = connection = self._parent.duplicate()
-        if self._is_closed.is_set():  # By another thread, which has not seen this connection.
+        if self._is_closed.is_set():  # Another thread closed the subscription without seeing this connection.
             raise InterfaceError("the subscription is closed")
         session = connection._runner.session
         if self._path:
@@ -220,7 +221,7 @@ class Subscription:
 
 
 def names_in(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
-    """The parts of names that are written as in SQL. Raises ProgrammingError."""
+    """Split SQL table names into their parts. Raises ProgrammingError."""
     names = []
     for text in tables:
         lexemes = significant(text)
@@ -243,7 +244,7 @@ def _search_path(connection: Connection) -> str:
 
 
 def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[int, str]]]:
-    """Where the columns of each table stand in a row, with their own names; those of a single one under None."""
+    """Map each table to the positions and names of its columns in a row. A single table has the key None."""
     found: dict[str | None, list[tuple[int, str]]] = {}
     for at, name in list(enumerate(names))[len(LEADING) :]:
         *table, column = names_in([name])[0] if tables > 1 else [name]

@@ -1,7 +1,7 @@
-"""DB-API 2.0's type objects and constructors (PEP 249).
+"""This module has the type objects and constructors of DB-API 2.0 (PEP 249).
 
-A column's type code in `Cursor.description` is the text of its DuckDB type, such as `DECIMAL(9, 2)`; it equals the type
-object to whose kind it belongs. Lists, structs and the like are of no kind.
+A type code in `Cursor.description` is a DuckDB type name, such as `DECIMAL(9, 2)`. It compares equal to the type object
+of its category. Nested types such as lists and structs have no category.
 """
 
 from __future__ import annotations
@@ -17,22 +17,22 @@ Binary = bytes
 
 
 def DateFromTicks(ticks: float) -> datetime.date:  # noqa: N802  (the name is fixed by DB-API 2.0)
-    """The local date at a moment, in seconds since 1970."""
+    """Return the local date for a Unix timestamp."""
     return Date(*time.localtime(ticks)[:3])
 
 
 def TimeFromTicks(ticks: float) -> datetime.time:  # noqa: N802
-    """The local time of day at a moment, in seconds since 1970."""
+    """Return the local time of day for a Unix timestamp."""
     return Time(*time.localtime(ticks)[3:6])
 
 
 def TimestampFromTicks(ticks: float) -> datetime.datetime:  # noqa: N802
-    """The local date and time at a moment, in seconds since 1970."""
+    """Return the local date and time for a Unix timestamp."""
     return Timestamp(*time.localtime(ticks)[:6])
 
 
 class TypeObject:
-    """A kind of types. names: those that belong to it, without what stands in parentheses."""
+    """A `TypeObject` is a category of types. `names` lists them without their parameters."""
 
     def __init__(self, name: str, names: Iterable[str]) -> None:
         self.name = name
@@ -69,14 +69,14 @@ DATETIME = TypeObject(
     ],
 )
 ROWID = TypeObject("ROWID", [])
-"""Nothing is of this kind: a row has no identity of its own."""
+"""No type is in this category, because rows have no ID."""
 
 Description = tuple[str, str, None, None, int | None, int | None, None]
-"""A column as PEP 249 wants it: name, type, two that are not known, precision and scale of a DECIMAL, not known."""
+"""A PEP 249 column description has a name, a type, and a DECIMAL's precision and scale. The rest is unknown."""
 
 
 def description(name: str, kind: str) -> Description:
-    """A column of this DuckDB type."""
+    """Return the description of a column whose DuckDB type is `kind`."""
     if not kind.startswith("DECIMAL(") or kind.endswith("]"):
         return name, kind, None, None, None, None, None
     precision, _, scale = kind[len("DECIMAL(") : -1].partition(",")

@@ -1,8 +1,8 @@
-"""The variables of the calling program that a statement may mean by the names of its tables.
+"""This module finds the caller's Python variables that a statement's table names may refer to.
 
-Promises: a statement that names no such variable costs a look-up or a scan of its text, and is not parsed. Only
-connections of DB-API come here, so a server never looks at variables of its own.
-Leaves to others: whether there is a table of that name, which goes first (`lending.py`).
+A statement that names no such variable costs only a cache lookup or a text scan, and is not parsed. Only DB-API
+connections use this module, so a server never inspects its own variables. `lending.py` gives precedence to a table of
+the same name.
 """
 
 from __future__ import annotations
@@ -38,14 +38,14 @@ _NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(
 
 
 def named_in(sql: str) -> dict[str, Any]:
-    """The frames and relations among the caller's variables that a text names as tables: locals, then globals."""
+    """Return the caller's frames and relations that `sql` names as tables, searching locals and then globals."""
     words = _words(sql) if len(sql) <= _SHORT_CHARACTERS else _variables_in(sql)
     found = callers(words) if words else {}
     return {name: found[name] for name in sources(sql) if name in found} if found else found
 
 
 def callers(names: Iterable[str]) -> dict[str, Any]:
-    """Those of the caller's variables of these names that are frames or relations. A local hides a global."""
+    """Return the caller's variables with these names that are frames or relations. Locals shadow globals."""
     frame = _caller()
     if frame is None:
         return {}
@@ -61,7 +61,7 @@ def callers(names: Iterable[str]) -> dict[str, Any]:
 
 
 def sources(sql: str) -> tuple[str, ...]:
-    """The names without a schema by which a statement reads, as they are written."""
+    """Return the unqualified table names that a statement reads, as written."""
     return _sources(sql) if len(sql) <= _SHORT_CHARACTERS else _sources.__wrapped__(sql)
 
 
@@ -85,12 +85,12 @@ def _sources(sql: str) -> tuple[str, ...]:
 
 
 def is_relation(value: object) -> bool:
-    """Whether it is one of duckraft's lazy relations."""
+    """Return whether `value` is one of duckraft's lazy relations."""
     return hasattr(type(value), "_as_query")
 
 
 def is_frame(value: object) -> bool:
-    """Whether DuckDB can read it as a table."""
+    """Return whether DuckDB can read `value` as a table."""
     return (
         can_be_read_again(value)
         or _is_a(value, "pyarrow.dataset", "Scanner")
@@ -99,7 +99,7 @@ def is_frame(value: object) -> bool:
 
 
 def can_be_read_again(value: object) -> bool:
-    """Whether it is a frame that is known to give its rows each time it is read."""
+    """Return whether `value` is a frame that is known to yield its rows on every read."""
     if isinstance(value, dict | list):
         columns = value.values() if isinstance(value, dict) else value
         return bool(columns) and all(_is_a(column, "numpy", "ndarray") for column in columns)
@@ -107,21 +107,21 @@ def can_be_read_again(value: object) -> bool:
 
 
 def _is_source(value: object) -> bool:
-    """Cursors and connections give Arrow too, but a word of a statement never means them."""
+    """Return whether `value` is a frame or relation. Cursors and connections export Arrow too, but do not count."""
     if type(value) in _NEVER_FRAMES:
         return False
     return is_relation(value) or (not hasattr(type(value), "executemany") and is_frame(value))
 
 
 def _is_a(value: object, module: str, name: str) -> bool:
-    """Without importing anything: nothing is of a class that was not loaded."""
+    """Check `isinstance` without importing `module`, since a class that is not loaded has no instances."""
     kind = getattr(sys.modules.get(module), name, None)
     return kind is not None and isinstance(value, kind)
 
 
 @lru_cache(maxsize=1024)
 def _words(sql: str) -> frozenset[str]:
-    """All that may be the name of a table in a text, and more."""
+    """Return a superset of the words in `sql` that may be table names."""
     lowered = sql.lower()
     starts = [lowered.find(word) for word in _BEFORE_TABLES if word in lowered]
     if not starts:
@@ -130,7 +130,7 @@ def _words(sql: str) -> frozenset[str]:
 
 
 def _variables_in(sql: str) -> list[str]:
-    """As `_words`, for a long text: there are fewer variables than words, and most such texts are rows of VALUES."""
+    """Return candidate table names for long SQL, which is mostly VALUES rows, by searching for the few variables."""
     frame = _caller()
     if frame is None:
         return []
@@ -143,15 +143,15 @@ def _variables_in(sql: str) -> list[str]:
 
 
 def _local_names(frame: FrameType) -> Collection[str]:
-    """Without asking a function for its locals, which copies them all."""
+    """Return a stack frame's local names, avoiding a function's `f_locals`, which copies all values."""
     code = frame.f_code
     is_function = code.co_flags & inspect.CO_OPTIMIZED
     return code.co_varnames + code.co_cellvars + code.co_freevars if is_function else frame.f_locals
 
 
 def _caller() -> FrameType | None:
-    """The innermost frame that is not duckraft's."""
-    frame: FrameType | None = sys._getframe(2)  # Each frame costs, and the first two are of this module.
+    """Return the innermost stack frame outside duckraft, or None."""
+    frame: FrameType | None = sys._getframe(2)  # Skip this module's two frames, since each takes time.
     while frame is not None and _is_ours(frame.f_globals.get("__name__")):
         frame = frame.f_back
     return frame

@@ -1,9 +1,10 @@
-"""The calls of a connection for which a person waits, in a notebook or at Python's prompt: progress, and Ctrl-C.
+"""This module shows progress and handles Ctrl-C for interactive calls, in a notebook or the Python REPL.
 
-Promises: a call that takes over two seconds shows how long it has run and, if that is known, how far it is, and wipes
-that when it ends. Ctrl-C cancels the statement, and is raised when that has been undone; a second one at once.
-Python runs a handler of signals only between two calls of DuckDB, which may take hours: so a thread hears of the signal
-by `signal.set_wakeup_fd`. Where the program has a handler or such a descriptor of its own, Ctrl-C is left to it.
+A call that takes over two seconds shows its elapsed time and, if known, its progress, until it ends. Ctrl-C cancels the
+statement, and is raised once that has been rolled back. A second Ctrl-C is raised immediately.
+
+Python runs signal handlers only between calls into DuckDB, which may take hours, so a thread learns of the signal
+through `signal.set_wakeup_fd`. If the program has its own handler or wakeup descriptor, Ctrl-C is left to it.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _BAR_WIDTH = 30
 
 
 def is_watched() -> bool:
-    """Whether a person sees what this process prints, and waits for it."""
+    """Return whether this process is interactive: a notebook, or a REPL on a terminal."""
     return _is_notebook() or (hasattr(sys, "ps1") and sys.stderr is not None and sys.stderr.isatty())
 
 
@@ -35,7 +36,7 @@ def _is_notebook() -> bool:
 
 
 class Watch:
-    """That of one connection. percent: how much of its statement is done, or None. cancel: stops that."""
+    """A `Watch` monitors one connection. `percent` returns its statement's progress or None, and `cancel` stops it."""
 
     def __init__(
         self, percent: Callable[[], float | None], cancel: Callable[[], None], after_s: float = _SHOWN_AFTER_S
@@ -47,14 +48,17 @@ class Watch:
         self._lock = threading.Lock()
         self._began: float | None = None
         self._sockets: tuple[socket.socket, socket.socket] | None = None
-        """From which and to which signals are told, while there is a thread: that waits a little for the next call."""
+        """These are the read and write ends for signal wakeups.
+
+        They last as long as the thread, which lingers briefly.
+        """
         self._has_signal = False
         self._is_interrupted = False
         self._was_handled = False
         self._shown: _Line | _Output | None = None
 
     def begin(self) -> None:
-        """A call begins."""
+        """Start monitoring a call."""
         with self._lock:
             self._began, self._is_interrupted, self._was_handled = time.monotonic(), False, False
             if self._sockets is None:
@@ -63,7 +67,7 @@ class Watch:
                 self._take_signal(self._sockets[1])
 
     def end(self) -> None:
-        """It has ended. Raises KeyboardInterrupt if Ctrl-C came meanwhile."""
+        """Stop monitoring the call. Raises KeyboardInterrupt if Ctrl-C was pressed during it."""
         with self._lock:
             self._began = None
             if self._has_signal:
@@ -78,7 +82,7 @@ class Watch:
                 raise KeyboardInterrupt from None
 
     def _start(self) -> None:
-        with suppress(Error, OSError):  # No room for a thread or a socket: the statement can do without.
+        with suppress(Error, OSError):  # The statement can run even if no thread or socket is available.
             sockets = socket.socketpair()
             for one in sockets:
                 one.setblocking(False)
@@ -96,7 +100,10 @@ class Watch:
                 signal.set_wakeup_fd(previous)
 
     def _handle(self, *_: object) -> None:
-        """Raises nothing the first time: it would strike wherever the engine happens to be."""
+        """Handle SIGINT.
+
+        The first one raises nothing, because that would interrupt the engine at an arbitrary point.
+        """
         if self._was_handled:
             raise KeyboardInterrupt
         self._was_handled = True
@@ -119,14 +126,14 @@ class Watch:
                     self._listen()
                     elapsed_s = time.monotonic() - self._began
                     if self._is_interrupted:
-                        self._cancel()  # Again each time: between two statements it has no effect.
+                        self._cancel()  # Repeat this, since it has no effect between two statements.
                     elif self.shows_progress and elapsed_s >= self._after_s:
                         self._shown = self._shown or (_Output() if _is_notebook() else _Line())
                         self._shown.show(_line(elapsed_s, self._percent()))
 
 
 class _Line:
-    """The last line of a terminal."""
+    """A `_Line` shows progress on the last line of a terminal."""
 
     def __init__(self) -> None:
         self._width = 0
@@ -139,7 +146,7 @@ class _Line:
 
 
 class _Output:
-    """An output of a notebook's cell that is replaced: printed lines would all be saved with the notebook."""
+    """An `_Output` updates a notebook cell's output in place, since printed lines would all be saved."""
 
     def __init__(self) -> None:
         self._handle = sys.modules["IPython.display"].display({"text/plain": ""}, raw=True, display_id=True)

@@ -1,5 +1,7 @@
-"""These stages enforce privileges and policies. Requests of other nodes were checked there, and are answered at
-once."""
+"""These stages enforce privileges and policies.
+
+Requests from other nodes were already checked there, and are answered immediately.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +57,8 @@ def apply_policies(
         raise layout_changes.MovedError
     if not catalog.access.row_security or context.is_secured:
         return proceed(context, statement, parameters)
-    from ..executor.row_security import dependencies, enforcement  # Late: few databases have policies.
+    # Imported lazily: few databases have policies.
+    from ..executor.row_security import dependencies, enforcement
 
     if statement.verb in ("CREATE", "ALTER", "DROP"):
         dependencies.check_ddl(context, statement)
@@ -72,7 +75,7 @@ def apply_policies(
 
 
 def _check(context: Context, statement: Statement) -> None:
-    """Raise errors.Error if it would take too long, or the session's client may not."""
+    """Raise errors.Error if a statement nests too deeply to process in time, or the client lacks privileges."""
     nesting.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
     permission.admit(context, statement)
 
@@ -81,7 +84,8 @@ def _answer_node(context: Context) -> Result | None:
     """Carry out the request of another node, or return None if it runs like a client's statement."""
     match context.request:
         case Call(data):
-            from ..gateway.participants.requests import answer  # Late: few databases are groups.
+            # Imported lazily: few databases are replication groups.
+            from ..gateway.participants.requests import answer
 
             return answer(context.gateway, context.connections, data)
         case Handover(data):

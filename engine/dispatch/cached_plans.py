@@ -1,8 +1,8 @@
 """A session caches plans for the short statements that it repeats, by their exact text.
 
-`pipeline.py` finds out, for each statement anew, what it is, where it runs, and whether it may. That takes longer than
-a point statement itself. A cached plan records the outcome together with all that it depends on. It does what the
-pipeline would, or declines without an effect. It has one or both of two forms, and an event loop can run either:
+`pipeline.py` classifies, routes and authorizes every statement from scratch, which takes longer than a point statement
+itself. A cached plan records the outcome together with everything that it depends on. It does what the pipeline would,
+or declines without an effect. It has one or both of two forms, and an event loop can run either:
 
 - A function that never waits, raises or calls DuckDB.
 - A task (`engine/tasks.py`) that may wait for a key's lock, for its commit or for a replication group.
@@ -40,12 +40,11 @@ if TYPE_CHECKING:
 _CAPACITY = 128
 _LONGEST_TEXT = 16_384
 _REPEATED = frozenset({"40001", "25P02", "57P03"})
-"""A failover or a restart of DuckDB ends an autocommit write with these, and the pipeline then finds where it can
-run."""
+"""A failover or DuckDB restart ends an autocommit write with these SQLSTATEs. The pipeline then reroutes it."""
 
 
 class Epoch(NamedTuple):
-    """What the meaning of a text, and the privilege to run it, depend on. The parts are compared by identity."""
+    """An `Epoch` is the state on which a statement's meaning and privileges depend. Objects compare by identity."""
 
     catalog: Catalog
     names: object
@@ -56,10 +55,11 @@ class Epoch(NamedTuple):
 
 @dataclass(slots=True)
 class CachedPlan:
-    """shown: the text for monitoring. run, task: take the parameters followed by `literals`, and give None to decline.
+    """A `CachedPlan` runs one statement without the pipeline.
 
-    columns: of the result. is_exact: whether Arrow made of the result's values is that of DuckDB. is_routed: whether a
-    group runs it, so that this node need not be the primary.
+    `shown` is the text for monitoring. `run` and `task` take the parameters followed by `literals`, and return None to
+    decline. `columns` describes the result. `is_exact` says that converting its values to Arrow gives the same as
+    DuckDB would. `is_routed` says that a group runs it, so this node need not be the primary.
     """
 
     epoch: Epoch
@@ -76,7 +76,7 @@ class CachedPlan:
 
 
 class CachedPlans:
-    """Those of one session. Used by one thread at a time."""
+    """`CachedPlans` is the plan cache of one session. Only one thread may use it at a time."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -84,7 +84,7 @@ class CachedPlans:
         self.get = self._plans.get
 
     def epoch(self) -> Epoch:
-        """The present one."""
+        """Return the session's current epoch."""
         gateway = self._context.gateway
         return Epoch(
             gateway.catalog,
@@ -95,7 +95,7 @@ class CachedPlans:
         )
 
     def learn(self, sql: str, shown: str, before: Epoch, parameters: Parameters, result: Result) -> None:
-        """Plan a text in DuckDB's SQL that has just run, if it qualifies. before: the epoch when it began."""
+        """Cache a plan for DuckDB SQL that has just run, if it qualifies. `before` is the epoch at its start."""
         context, execution = self._context, self._context.execution
         may_be_routed = execution.was_known and bool(parameters) and context.group_sessions is not None
         if not (execution.is_point or may_be_routed or result.tag in ("BEGIN", "COMMIT")):
@@ -183,7 +183,7 @@ class CachedPlans:
             raise
 
     def _is_current(self, epoch: Epoch) -> bool:
-        """Whether it is the present one, and the session has nothing of its own that `pipeline.py` looks after."""
+        """Return whether `epoch` is current, and the session has no state that requires the full pipeline."""
         context, gateway = self._context, self._context.gateway
         return (
             gateway.catalog is epoch.catalog
@@ -221,7 +221,7 @@ def _plan(
         return make(lambda _: transactions.try_begin(context, statement))
     if result.tag == "COMMIT":
         return make(task=lambda _: _commit(context)) if statement.control == Commit(chain=False) else None
-    from ..cluster.distributed.routed_plans import routed_plan  # Late: few databases have groups.
+    from ..cluster.distributed.routed_plans import routed_plan  # Imported lazily: few databases have groups.
 
     if (task := routed_plan(context, epoch.catalog, statement, result.columns)) is None:
         return None
@@ -239,7 +239,8 @@ def _plan(
 def _point_plan(
     context: Context, epoch: Epoch, sql: str, shown: str, *, has_parameters: bool
 ) -> CachedPlan | None:
-    from ..executor.dml.point.execution import find_point, try_point, write_task  # Late: it needs sqlglot.
+    # Imported lazily: it needs sqlglot.
+    from ..executor.dml.point.execution import find_point, try_point, write_task
 
     point, literals = find_point(context, sql) or (None, ())
     if point is None or (literals and not has_parameters):  # The next text will have other literals.
@@ -265,7 +266,8 @@ def _commit(context: Context) -> Task[Result | None]:
     if not own.is_in_memory or context.has_named:
         return None
     if sessions is not None and sessions.begun:
-        from ..cluster.distributed.transactions.transaction_control import commit  # Late: few have groups.
+        # Imported lazily: few databases have groups.
+        from ..cluster.distributed.transactions.transaction_control import commit
 
         yield from commit(context, sessions, own.open())
     else:

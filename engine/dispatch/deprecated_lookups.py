@@ -1,4 +1,4 @@
-"""The released lookup methods of `Session`. The engine no longer calls them, since `execute` has its own fast path."""
+"""This module keeps the deprecated lookup methods of `Session`. `execute` has its own fast path instead."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class DeprecatedLookups:
-    """A base class of `Session`, which sets these attributes."""
+    """This is a mixin of `Session`, which sets the attributes below."""
 
     context: Context
     name: str
@@ -25,8 +25,8 @@ class DeprecatedLookups:
     _closed: bool
 
     def lookup(self, sql: str) -> Lookup | None:
-        """Describe a query for one row by the key `$1`; None for any other. Raises errors.Error."""
-        from ..executor.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
+        """Describe a query for one row by the key `$1`, or return None for any other. Raises errors.Error."""
+        from ..executor.dml.point.lookups import find_lookup  # Imported lazily: it needs sqlglot.
 
         _warn()
         permission.check(self.context, Statement(sql))

@@ -29,7 +29,7 @@ from .handlers import HANDLERS
 from .routing import distribute, group_versions
 
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
-"""Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
+"""Besides queries, DML and DDL, these statements can read the gateway's views."""
 _MANY = 1 << 30
 _MAY_NAME = CREATE_OBJECT | {
     StatementKind.CREATE_INDEX,
@@ -51,7 +51,7 @@ def use_result_cache(
     cache = context.gateway.result_cache
     if cache is None or not cache.size_bytes:
         return proceed(context, statement, parameters)
-    from ..executor.queries.result_cache import run_cached  # Late: it is off in most programs.
+    from ..executor.queries.result_cache import run_cached  # Imported lazily: the cache is usually off.
 
     asked = context, statement, parameters
     return run_cached(
@@ -79,14 +79,14 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     with permission.auditing(context, statement):
         result = _general_path(context, statement, parameters, is_hidden=is_hidden)
     if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_hidden:
-        from ..executor.dml.point.execution import accept_query  # Late: it needs sqlglot.
+        from ..executor.dml.point.execution import accept_query  # Imported lazily: it needs sqlglot.
 
         accept_query(context, sql)
     return result
 
 
 def _control_transaction(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """BEGIN, COMMIT and the like, which name no table, file or setting."""
+    """Run a statement such as BEGIN or COMMIT, which names no table, file or setting."""
     with recording(context.execution):
         result = transact(context, statement, parameters)
     if context.has_named:
@@ -95,22 +95,23 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
 
 
 def _note_names(context: Context) -> None:
-    """Something may have been made or dropped outside of the catalog, or that may have been undone."""
+    """Start a new names epoch, since an object outside the catalog may have been created, dropped or rolled back."""
     context.gateway.names_epoch = object()
     context.has_named = context.connections.transactions.explicit is not None
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement of a shape that needs no planning; None for any other."""
+    """Run a statement whose shape needs no planning, or return None."""
     sql = without_terminator(statement.written)
     if not context.gateway.placed.tables or statement.verb in _NEVER_FAST or context.connections.row_guards:
         _spill(context)
         return None
-    from ..executor.dml import small_writes  # Late: both need sqlglot.
+    from ..executor.dml import small_writes  # Imported lazily: both need sqlglot.
     from ..executor.dml.point import execution as point
 
     transaction = context.connections.transactions.current
-    if transaction is None or not transaction.implicit:  # Else it is a part of another statement.
+    # In an implicit transaction, this statement is part of another.
+    if transaction is None or not transaction.implicit:
         result = point.run_point(context, sql, parameters)
         if result is None and statement.verb == "INSERT":
             result = point.run_serial(context, statement, lambda keyed: execute(context, keyed, parameters))
@@ -163,12 +164,12 @@ def _general_path(
 
 
 def _may_read_rows(context: Context, statement: Statement) -> bool:
-    """Whether it may need what memtables have, other than through a query's snapshot, which flushes them itself."""
+    """Return whether a statement may need memtable rows outside a query snapshot, which flushes them itself."""
     sql = statement.text
     if statement.kind is StatementKind.PREPARED:
         return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
     if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
-        from ..executor.dml.batch_targets import source_tables  # Late: it needs the planner.
+        from ..executor.dml.batch_targets import source_tables  # Imported lazily: it needs the planner.
 
         return source_tables(context, statement) != set()
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
@@ -179,7 +180,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
 
 
 def _copies_from_views(context: Context, statement: Statement) -> bool:
-    """Return whether it is a COPY … TO that writes no table and can read overlaid memtables."""
+    """Return whether a statement is a COPY … TO that writes no table and can read overlaid memtables."""
     if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
         return False
     return (
@@ -200,7 +201,7 @@ def _call_with_files(
 def _call_handler(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
-    """Run a statement by its kind. is_hidden: it may name a temporary table that hides one of the database."""
+    """Run a statement by its kind. `is_hidden` means that a temporary table may shadow a table that it names."""
     if changes.has_changes_within(context, statement):
         rest = partial(_call_handler, is_hidden=is_hidden)
         return changes.change_within(context, statement, parameters, partial(distribute, rest, context))
@@ -226,7 +227,8 @@ def _call_handler(
             else whole()
         )
         if copies:
-            result.keep(_MANY)  # Names of files at most; the snapshot ends here.
+            # Buffer the result, which has at most file names, because the snapshot ends here.
+            result.keep(_MANY)
     if reading is not statement:
         result.columns = tuple(replace(column, name=as_written(column.name)) for column in result.columns)
     return result

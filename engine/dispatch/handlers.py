@@ -1,4 +1,4 @@
-"""The function that runs each kind of statement, once it is known to belong on this node."""
+"""This module maps each kind of statement to the function that runs it on this node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..types import Parameters
 
-# The program starts without the modules of statements that are rare, and take long to load.
+# These wrappers lazily import the modules of rare statements, which are slow to load.
 
 
 def _transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -64,7 +64,7 @@ def _subscribe(context: Context, statement: Statement, parameters: Parameters) -
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
-    from ..cluster.distributed.ddl.tables import create  # Late: few databases have groups.
+    from ..cluster.distributed.ddl.tables import create  # Imported lazily: few databases have groups.
 
     return create(context, statement, parameters)
 

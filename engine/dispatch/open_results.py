@@ -1,4 +1,4 @@
-"""The results of a session whose rows are still to be read, and the connections that they occupy."""
+"""This module tracks a session's partly read results, and the connections that they occupy."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from ..storage import duck
 
 
 class OpenResults:
-    """Only the session's thread changes them. A result that its reader has dropped is not kept alive."""
+    """`OpenResults` holds weak references to a session's results. Only the session's thread modifies it."""
 
     def __init__(self, context: Context) -> None:
         self.may_occupy = False
-        """Whether the latest result may still need a connection of the session."""
+        """This is true if the latest result may still need a connection of the session."""
         self._context = context
         self._latest: weakref.ref[Result] | None = None
         self._source: RowSource | None = None
@@ -23,7 +23,7 @@ class OpenResults:
 
     @property
     def latest(self) -> Result | None:
-        """The result of the latest statement, unless it was set aside."""
+        """Return the result of the latest statement, or None if it was set aside or dropped."""
         latest = self._latest
         return None if latest is None else latest()
 
@@ -63,7 +63,7 @@ class OpenResults:
         self.forget_latest()
         if result is None:
             if isinstance(source, duck.Connection):
-                duck.abandon(source)  # Nobody can ask for its rows.
+                duck.abandon(source)  # The result was dropped, so its rows are unreachable.
         elif result.keep(BATCH_ROWS):
             pass
         elif context.has_own_state or context.connections.transactions.current is not None:

@@ -1,4 +1,4 @@
-"""What follows when a statement runs out of memory.
+"""This module decides whether to retry a statement that has run out of memory.
 
 DuckDB fails whichever statement allocates next once its pool is full, which need not be the one that has filled it. An
 autocommit statement is therefore retried for a short time while other statements are running.
@@ -17,17 +17,18 @@ from ..storage.error_monitor import OUT_OF_MEMORY
 from ..storage.rows import HANDED_IN
 
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
-"""No attempt begins after so much time, or CPU time: a statement that has worked for longer may well be the cause."""
+"""Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""
 _PAUSE_S = 0.05
 _REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
 def may_retry(context: Context, statement: Statement, error: Error) -> bool:
-    """Whether a client's statement should run again after an error. If so, it has paused. Raises errors.Error."""
+    """Return whether a client's statement should be retried, after any necessary pause. Raises errors.Error."""
     if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
         return False
     gateway, running = context.gateway, interruption.current()
-    has_more_room = gateway.transactions.memory.adjust()  # It may have left index blocks in the pool.
+    # The statement may have left index blocks in the pool.
+    has_more_room = gateway.transactions.memory.adjust()
     if (
         running is None
         or running.was_decided
@@ -46,13 +47,13 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
 
 
 def _is_cheap_setting(context: Context, statement: Statement) -> bool:
-    """Logins run these. A lower `memory_limit` that cannot be met is refused at once."""
+    """Return whether this is an autocommit SET, as logins run. An unreachable `memory_limit` is not retried."""
     is_alone = context.connections.transactions.current is None
     return is_alone and statement.kind is StatementKind.SETTING and "memory" not in statement.text.lower()
 
 
 def is_repeatable(context: Context, statement: Statement) -> bool:
-    """Whether a statement that failed without effect can run again: a query or DML in autocommit, with no stream."""
+    """Return whether a statement can be rerun: it is an autocommit query or DML, and reads no one-shot input."""
     reads_once = HANDED_IN in statement.written or bool(context.borrowed) or statement.names_files
     return (
         statement.kind in _REPEATABLE and not reads_once and context.connections.transactions.current is None

@@ -1,4 +1,4 @@
-"""A session's side of a restart of DuckDB: waiting for it, reconnecting, and the errors that its client gets.
+"""This module handles a DuckDB restart for a session: it waits, reconnects and chooses the client's errors.
 
 A session reconnects only between statements, so no statement sees two instances.
 """
@@ -26,19 +26,19 @@ _OF_A_FAILED_INSTANCE = frozenset({"XX000", "58030", "40001", "40003"})
 
 
 class Reconnection:
-    """The state of one session. generation: that of the instance to which it is connected."""
+    """A `Reconnection` belongs to one session. `generation` identifies the instance that it is connected to."""
 
     def __init__(self, context: Context, results: OpenResults, generation: int) -> None:
         self.generation = generation
         self.waiting: Running | None = None
-        """Stands for the next statement while that waits for a restart, so that it can be canceled."""
+        """This stands in for the next statement while that waits for a restart, so that it can be canceled."""
         self.has_lost_temporaries = False
         self._context = context
         self._results = results
         self._supervisor = context.gateway.transactions.supervisor
 
     def is_due(self) -> bool:
-        """Whether the session's instance has gone down."""
+        """Return whether the session's instance has gone down."""
         return self.generation != self._supervisor.generation
 
     def abort(self, running: Running | None) -> None:
@@ -48,7 +48,7 @@ class Reconnection:
             context.limits.end(transaction, error)
         if running is not None:
             running.stop(error)
-            return  # It may be setting the results aside, so they are left to the next call.
+            return  # The statement may be setting the results aside, so they are left to the next call.
         for result in self._results.all():
             result.abort(outcome_unknown() if result.running and result.running.was_decided else error)
 
@@ -111,7 +111,7 @@ def check_may_wait(gateway: Gateway) -> None:
 
 
 def when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
-    """Open connections once the instance is up, also if it fails again meanwhile. connect: takes its generation."""
+    """Call `connect` with the instance's generation once it is up, and retry if the instance fails again."""
     supervisor, memory = gateway.transactions.supervisor, gateway.transactions.memory
     while True:
         check_may_wait(gateway)

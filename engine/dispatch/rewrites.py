@@ -1,6 +1,6 @@
 """These stages replace some statements with others, each at the point where its parts have to enter the pipeline.
 
-Such statements are rare and their modules are slow to load, so these are imported late.
+Such statements are rare and their modules are slow to load, so these are imported lazily.
 """
 
 from __future__ import annotations

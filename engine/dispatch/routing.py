@@ -1,6 +1,6 @@
 """These stages decide where a statement runs: on this node, at the primary, or in replication groups.
 
-They import `cluster/` late, because an embedded database never needs it.
+They import `cluster/` lazily, because an embedded database never needs it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
             result = proceed(context, statement, parameters)
         else:
             result = _route_in_cluster(proceed, context, gateway.cluster, statement, parameters)
-    except ProgrammingError:  # Its files may be gone.
+    except ProgrammingError:  # Resharding may have removed the table's files.
         if statement.kind is StatementKind.QUERY:
             layout_changes.check(context)
         raise
@@ -63,9 +63,9 @@ def group_versions(context: Context, statement: Statement, parameters: Parameter
 
 
 def check_is_local(context: Context, statement: Statement) -> None:
-    """Refuse what another node has sent before it heard that the table has gone to groups.
+    """Reject a statement that another node forwarded before it learned that the table is now distributed.
 
-    Its transaction would have two sessions in each of them, and neither would see what the other has written.
+    Its transaction would have two sessions in each group, and neither would see the other's writes.
     """
     if statement.kind is not StatementKind.TRANSACTION and _is_for_groups(context, statement):
         raise OperationalError(
@@ -102,7 +102,7 @@ def _route_in_cluster(
         catch_up(context)
         if not _is_for_groups(context, statement):
             raise
-    # This node had not heard yet that the table is over groups.
+    # This node had not yet learned that the table is distributed.
     return proceed(context, statement, parameters)
 
 

@@ -40,7 +40,7 @@ class StatementLifecycle:
     def try_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
     ) -> Result | None:
-        """As `execute`, for a plan of `cached_plans`; None if nothing was done, since it needs more than memory.
+        """Run a cached plan like `execute`. Return None, with no effect, if it cannot finish in memory.
 
         It never waits or raises, so an event loop may call it.
         """
@@ -69,7 +69,7 @@ class StatementLifecycle:
     def run_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
     ) -> Task[Result | None]:
-        """As `try_cached`, as a task that may wait and can be canceled. Raises errors.Error."""
+        """Run a cached plan like `try_cached`, but as a cancelable task that may wait. Raises errors.Error."""
         if plan.task is None:
             return None
         context = self.context
@@ -87,7 +87,7 @@ class StatementLifecycle:
             else:
                 execution.rows = max(result.rowcount, result.kept_rows)
             if (transaction := context.connections.transactions.current) is not None and transaction.failure:
-                yield BLOCKING  # It is about to be rolled back.
+                yield BLOCKING  # The transaction is about to be rolled back.
             return result
         except BaseException as error:
             context.notices.clear()
@@ -118,7 +118,7 @@ class StatementLifecycle:
         return arguments
 
     def _begin(self, running: Running, statement: str, parameters: Parameters) -> None:
-        """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
+        """Make a starting statement cancelable, and record it in the context's `execution`."""
         self._running = running
         self.statement, self.since = statement, time.time()
         execution = Execution(statement, self.name, self.since, self.client.user, parameters)
@@ -130,13 +130,13 @@ class StatementLifecycle:
 
     @property
     def _is_monitored(self) -> bool:
-        """What another node sends is counted there."""
+        """Return whether to record statement statistics. Forwarded statements are counted on the sending node."""
         return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
 
     def _reported(self, running: Running, error: BaseException) -> BaseException:
-        """Return what the client is told of a statement that has raised."""
+        """Return the error to report to the client for a failed statement."""
         if isinstance(error, QueryCanceledError):
-            # Whoever waits for rows of a shard is not told why it was canceled.
+            # Code that waits for a shard's rows does not know the reason for the cancellation.
             error = running.error or error
         if self._reconnection.is_due() and isinstance(error, Exception):
             error = self._reconnection.explain(running, error)

@@ -52,7 +52,7 @@ def abort_for(context: Context, statement: Statement, error: BaseException) -> E
 
 
 def _take_group_snapshot(context: Context, statement: Statement) -> None:
-    """Have a REPEATABLE READ transaction see the groups as of its first statement, whichever tables that names."""
+    """Give a REPEATABLE READ transaction its snapshot of the groups at its first statement, whatever that reads."""
     transaction, gateway = context.connections.transactions.explicit, context.gateway
     if transaction is None or not transaction.is_open:
         return
@@ -60,7 +60,8 @@ def _take_group_snapshot(context: Context, statement: Statement) -> None:
     if not (is_held or transaction.isolation is Isolation.REPEATABLE_READ) or statement.reads_nothing:
         return
     if is_held:
-        from ..cluster.distributed.routing import release_snapshot_for  # Late: few databases have groups.
+        # Imported lazily: few databases have groups.
+        from ..cluster.distributed.routing import release_snapshot_for
 
         release_snapshot_for(context, statement)
     elif gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
@@ -72,7 +73,7 @@ def _take_group_snapshot(context: Context, statement: Statement) -> None:
 
 
 def _abort(context: Context, error: BaseException) -> None:
-    """A statement has failed, and with it the transaction that is open."""
+    """Abort the open transaction after a statement has failed."""
     context.connections.transactions.fail(error)
     if context.group_sessions is not None:
         from ..cluster.distributed.transactions.transaction_control import after_failure
@@ -83,7 +84,7 @@ def _abort(context: Context, error: BaseException) -> None:
 def _explain(context: Context, statement: Statement, error: BaseException) -> Error | None:
     """Add details to an error, or return a clearer one."""
     if isinstance(error, IntegrityError) and error.violated is None:
-        from ..gateway.constraints import violations  # Late: most programs violate nothing.
+        from ..gateway.constraints import violations  # Imported lazily: constraint violations are rare.
 
         with suppress(Error):
             violations.tell(context.gateway, statement.written, error)

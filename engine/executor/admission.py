@@ -114,7 +114,7 @@ def _shape(sql: str) -> str:
 
 
 def _spread(context: Context, statement: Statement) -> int:
-    """Return how many statements of this shape can run without competing for threads, or 0 if they are no scans.
+    """Return how many statements of this shape can run without competing for threads, or 0 if it is not a scan.
 
     That is 1, unless each of them needs only one of the replication groups of a distributed table.
     """
@@ -160,7 +160,7 @@ def _may_block_others(context: Context) -> bool:
     if transaction is None:
         return False
     groups = context.group_sessions
-    # This node does not see who waits in a group.
+    # This node cannot see the lock waiters in a group.
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
     if transaction.defines or (groups is not None and (groups.changed or (groups.begun and is_serializable))):
         return True

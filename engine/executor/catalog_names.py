@@ -1,4 +1,4 @@
-"""This module tells from the words of a text alone whether it may name a relation or draw from a sequence."""
+"""This module decides from a statement's words alone whether it may name a relation or advance a sequence."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ _WORD = re.compile(r"\w+")
 
 
 _MAKES_NAMES = re.compile(r"\bquery|serialized_sql")
-"""`query`, `query_table` and `json_execute_serialized_sql` take texts that may be put together of pieces."""
+"""`query`, `query_table` and `json_execute_serialized_sql` take strings that may be assembled at run time."""
 
 
 @dataclass(frozen=True, slots=True)
 class CatalogNames:
-    """What a version of the catalog calls by name, in lower case. drawing: definitions that draw from a sequence.
+    """`CatalogNames` holds the lowercase object names of one catalog version.
 
-    are_plain: whether each name is one word, wherever it is written.
+    `drawing` names the views and macros that advance a sequence. `are_plain` says whether every name is a single word.
     """
 
     version: int
@@ -30,7 +30,7 @@ class CatalogNames:
 
     @classmethod
     def of(cls, catalog: Catalog) -> CatalogNames:
-        """Those of a catalog."""
+        """Collect the names of a catalog."""
         definitions = catalog.definitions
         relations = frozenset(
             [name for _, name in (*catalog.tables, *catalog.grouped)]

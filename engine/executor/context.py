@@ -1,4 +1,4 @@
-"""What the statements of one session share."""
+"""This module holds the state that the statements of one session share."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ _statement = by_text(Statement)
 
 
 class GroupDdl(Protocol):
-    """The replication groups' part in one DDL statement. Both methods raise errors.Error."""
+    """`GroupDdl` carries out the replication groups' part of a DDL statement. Both methods raise errors.Error."""
 
     def locked(self) -> AbstractContextManager[None]:
         """Lock the catalog, here and in the groups, while the statement runs."""
@@ -66,50 +66,60 @@ class GroupDdl(Protocol):
 
 
 class Context:
-    """A session as its statements see it.
+    """A `Context` is a session as its statements see it.
 
-    session: its name. plans: gives the plan cache that all sessions share. run: what runs its statements. at_primary:
-    its session there, on another node of a cluster. reads: what they wait for on such a node. allowed_tiers: those that
-    queries may use besides gather; None for all. has_own_macros: whether the session has made macros that no other
-    knows. has_own_state: whether it has made something on its connection to the gateway that another one would lack,
-    such as temporary tables. own_settings: those of duckraft's settings that were set, as text. prepared: its prepared
-    statements, by folded name. binding: how fragments reach the merge SQL, as `gateway/setting_macros.py` has it.
-    initial_settings: those that it began with, to which RESET goes back. statement_timeout_s: how long a statement may
-    run; None for as long as it takes. default_isolation: of transactions that do not name one. dialect: of the texts
-    that its client sends; what its statements get is DuckDB's. limits: what ends its transactions from outside.
-    search_path: of its client's names, if one is set; what its statements get means the same without. kept: the
-    settings that it has set and that duckraft keeps in DuckDB's place. has_named: whether its open transaction may have
-    made or dropped something outside of the catalog. on_commit: by the name of a temporary table, what is done to it
-    when a transaction ends, and the one in which it was seen last. client: who it works for. execution: what is noted
-    of the statement that runs. temporaries: the folded names of its temporary tables and views; borrowed: those that
-    are frames of the program. group_sessions: what it has on the databases of groups, once it has used a table over
-    groups. held_commits: what it has had commits wait for. partitions: by name, what ends the partitions and sinks that
-    it has open. as_meant: makes of a text that its client sends inside of a statement what statements get.
+    `session` is its name, `plans` returns the plan cache that all sessions share, and `run` runs its statements.
+
+    Client and statements:
+    - `client` is the client that it serves, and `execution` the monitor's record of the running statement.
+    - `dialect` and `search_path` (None if unset) apply to the client's SQL. Handlers get DuckDB SQL that depends on
+      neither. `as_meant` does the same conversion for SQL that is nested in a statement.
+    - `prepared` has its prepared statements by folded name.
+    - `partitions` has the cleanups of its open partitions and sinks by name.
+
+    Settings:
+    - `own_settings` has the duckraft settings that were set, as text. RESET restores `initial_settings`.
+    - `kept` has the DuckDB settings that were set and that duckraft emulates.
+    - `allowed_tiers` are the planner tiers allowed besides gather, or None for all.
+    - `binding` says how fragments reach the merge SQL (`gateway/setting_macros.py`).
+    - `statement_timeout_s` is None for no timeout. `default_isolation` applies to transactions that name none.
+
+    Temporary objects:
+    - `has_own_macros` means that it has created macros that no other session knows.
+    - `has_own_state` means that its gateway connection has state that a new one would lack, such as temporary tables.
+    - `temporaries` has the folded names of its temporary tables and views, and `borrowed` those that are frames.
+    - `on_commit` maps a temporary table to its ON COMMIT action and the last transaction in which it was seen.
+    - `has_named` means that the open transaction may have created or dropped an object outside the catalog.
+
+    Transactions and other nodes:
+    - `limits` aborts its transactions from outside. `held_commits` is its pause of commits, if any.
+    - On a replica, `at_primary` is its session on the primary, and `reads` decides what a read waits for.
+    - `group_sessions` are its sessions in replication groups, once it has used a distributed table.
     """
 
     subscribe: Handler
-    """Runs SUBSCRIBE, which needs higher layers; set by the session."""
+    """The session sets this handler for SUBSCRIBE, which needs higher layers."""
     in_duckdb: Callable[[str], str]
-    """Translates a statement of the client; set by the session, or by a protocol that translates for it."""
+    """This translates a client's statement. The session sets it, or a protocol that does the translation."""
     _names: CatalogNames | None = None
     rerun_for_arrow: tuple[int, ...] = ()
-    """The hashes of the latest queries that had to run again for Arrow. A routed one starts as Arrow next time."""
+    """These are hashes of recent queries that had to be rerun for Arrow. A routed one starts as Arrow next time."""
     request: Request = Execute("")
     """This is what another node has asked for, while the pipeline runs it."""
     may_queue = False
     """The session sets this until its statement has passed admission control (`admission.py`)."""
     is_secured = False
-    """Whether the running statement has been rewritten for row-level security."""
+    """This is true if the running statement has been rewritten for row-level security."""
     resolved: Callable[[str], str]
-    """Applies the search path to a text; set by the session."""
+    """The session sets this function, which applies the search path to SQL."""
     group_ddl: GroupDdl | None = None
-    """Set by the coordinator while DDL that affects distributed tables runs."""
+    """The coordinator sets this while DDL that affects distributed tables runs."""
     translated: Translated | None = None
-    """Set during a statement by a caller that can translate it again."""
+    """A caller that can translate the running statement again sets this."""
     last_drawn: int | None = None
-    """The value that the session drew from a sequence most recently, if that is known (`last_value.py`)."""
+    """This is the session's most recent sequence value, or None if unknown (`last_value.py`)."""
     moved_rows: tuple[Transaction | None, RowBuffer] | None = None
-    """In a group: the last transaction that has received rows of a move, and its memory for them."""
+    """In a group, this is the last transaction that has received rows of an exchange, with its buffer for them."""
 
     def __init__(
         self,
@@ -142,7 +152,7 @@ class Context:
             gateway.statistics.estimates,
         )
         self.bound_plans: BoundedCache[str, Plan] = BoundedCache(_BOUND_PLANS)
-        """By query, the plans whose SQL DuckDB has accepted."""
+        """This caches, by query, the plans whose SQL DuckDB has accepted."""
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
         self._has_own_state = False
@@ -150,14 +160,14 @@ class Context:
         self.temporaries: frozenset[str] = frozenset()
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
         self.noted_in: Transaction | None = None
-        """The transaction that was open when these were noted."""
+        """This transaction was open when the temporary objects were last recorded."""
         self.binding = "auto"
         self.catalog_version: int | None = None
-        """On which its client relies; None for any."""
+        """The client relies on this catalog version. None accepts any."""
         self.switches: range | None = None
-        """Of which the last one made here must be one; None for any."""
+        """The client requires this node's latest layout switch to be in this range. None accepts any."""
         self.begun: tuple[int, Statement] | None = None
-        """The statement that runs, behind the number of the layout with which it began."""
+        """This pairs the layout number at the start of the running statement with that statement."""
         self._follow_transactions()
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
@@ -169,25 +179,24 @@ class Context:
         self.initial_settings: dict[str, str] = {}
         self.prepared: dict[str, Prepared] = {}
         self.lock_tokens: dict[str, int] = {}
-        """Of the locks with a time to live that it took, by the resource."""
+        """These are the tokens of the TTL locks that the session has acquired, by resource."""
         self.client = Client()
         self.security = SecuritySettings(self)
         self.may_read_files = False
-        """Whether the statement of a remote client that was checked last may: DuckDB keeps all others from them."""
+        """This says whether DuckDB may let a remote client's last checked statement read files."""
         self.execution = Execution("", session, 0.0)
         self.notices = self.connections.notices
-        """What its user is still to be told of statements that have succeeded. A statement adds to it before its rows
-        are read; `Session.take_notices` empties it."""
+        """Successful statements add notices here before their rows are read. `Session.take_notices` clears them."""
         self.file_copies: list[Path] = []
-        """The directories of copies that it has made of files to read them; see `commands/files/input_files.py`."""
+        """These directories hold the session's copies of input files; see `commands/files/input_files.py`."""
         self.partitions: dict[str, ExitStack] = {}
         self.as_meant: Callable[[str], str] = str
         self.to_bind: Callable[[str], str] = str
-        """Finishes the translation of a text whose types the dialect asks for; set by the session."""
+        """The session sets this function, which finishes translating SQL whose types the dialect asks for."""
         self.wants_arrow: WantsArrow | None = None
-        """Which queries of the statement that runs give their rows as Arrow."""
+        """This selects the queries of the running statement that return Arrow."""
         self.wants_exact: WantsArrow | None = None
-        """Which rows of RETURNING come as Arrow in all statements of a client that needs every value exactly."""
+        """For a client that needs exact values, this selects the RETURNING results that always come as Arrow."""
         self._plans = plans
         self._run = run
 
@@ -197,13 +206,14 @@ class Context:
         self.connections.transactions.on_read_lock = self._note_read_lock
 
     def _give_up(self) -> None:
-        """The transaction was ended from outside, wherever it is."""
+        """Abandon the remote parts of a transaction that was aborted from outside."""
         self.at_primary.give_up()
         if self.group_sessions is not None:
             self.group_sessions.give_up()
 
     def _note_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
-        """A user who may not write a table, or for the catalog any table, keeps writers waiting only for a while."""
+        """Make a read lock revocable if requested, or if the user may not write the table (for the catalog, any table).
+        """
         may_write = self.gateway.access.may_write(self.client, None if table is None else table.key)
         if not may_write or self.own_settings.get(REVOCABLE_READS) == "on":
             revoke = partial(self.limits.revoke, transaction)
@@ -211,14 +221,14 @@ class Context:
 
     @property
     def timeout_s(self) -> float | None:
-        """How long a statement may run: `statement_timeout`, within the STATEMENT LIMIT of the client's roles."""
+        """Return `statement_timeout`, capped by the STATEMENT LIMIT of the client's roles, or None for no limit."""
         own_s = self.statement_timeout_s
         limit_s = self.gateway.access.statement_limit_s(self.client) if self.client.current_user else None
         return own_s if limit_s is None else min(own_s or limit_s, limit_s)
 
     @property
     def has_own_state(self) -> bool:
-        """Once it has made something, for good; for what it has borrowed, until that is given back."""
+        """Return whether the session has ever created state on its connection, or currently exposes a frame."""
         return self._has_own_state or bool(self.borrowed)
 
     @has_own_state.setter
@@ -227,12 +237,12 @@ class Context:
 
     @property
     def wants_returned(self) -> WantsArrow | None:
-        """Which rows of RETURNING come as Arrow in the statement that runs."""
+        """Return the selector for the running statement's RETURNING results that come as Arrow, if any."""
         return self.wants_arrow or self.wants_exact
 
     @property
     def names(self) -> CatalogNames:
-        """The names in the current catalog."""
+        """Return the names in the current catalog."""
         catalog = self.gateway.catalog
         if self._names is None or self._names.version != catalog.version:
             self._names = CatalogNames.of(catalog)
@@ -240,19 +250,19 @@ class Context:
 
     @property
     def plans(self) -> PlanCache:
-        """The plan cache that the sessions share."""
+        """Return the plan cache that all sessions share."""
         return self._plans()
 
     def hints_for(self, sql: str) -> Hint:
-        """Return what a coordinator has said about exactly this text."""
+        """Return the hints that a coordinator has sent for exactly this SQL."""
         return self.request.hints if sql == self.request.sql else Hint.NONE
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:
-        """Run another statement of the session, as a part of the one that runs. Raises errors.Error."""
+        """Run a nested statement as part of the current one. Raises errors.Error."""
         return self._run(self, _statement(sql), parameters)
 
     def run_for(self, wants_arrow: WantsArrow | None, sql: str, parameters: Parameters = None) -> Result:
-        """As `run`, with rows in the form that the caller needs instead of the client's. Raises errors.Error."""
+        """Run a nested statement with the caller's result format instead of the client's. Raises errors.Error."""
         wanted, self.wants_arrow = self.wants_arrow, wants_arrow
         try:
             return self.run(sql, parameters)
@@ -260,10 +270,10 @@ class Context:
             self.wants_arrow = wanted
 
     def _has_more_functions(self) -> bool:
-        """Whether there may be functions that did not come with DuckDB."""
+        """Return whether functions other than DuckDB's built-ins may exist."""
         return self.has_own_macros or self.gateway.has_foreign_functions or self.gateway.has_macros
 
     @property
     def plans_are_shared(self) -> bool:
-        """Whether this session's plans are those that any other would make."""
+        """Return whether this session plans queries exactly as any other would."""
         return self.allowed_tiers is None and not self.has_own_macros and self.binding in ("attached", "auto")

@@ -1,7 +1,7 @@
-"""Guards the tables whose rows come from elsewhere: mirrors of PostgreSQL, and materialized views.
+"""This module guards the tables whose rows come from elsewhere: mirrors of PostgreSQL, and materialized views.
 
-Only its subscription or a refresh may write to one. Indexes, sort keys, comments, privileges and resharding change
-no rows, and stay allowed. The checks raise errors.Error.
+Only its subscription or a refresh may write to such a table. Indexes, sort keys, comments, privileges and resharding
+change no rows, and stay allowed. The checks raise errors.Error.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 REFRESHING = '"refresh of a materialized view"'
-"""The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
+"""A refresh gives its target this alias, which identifies its statements on whichever node they run."""
 ROLLING_UP = '"rollup of expired rows"'
 """This alias marks the statements of a TTL that run a user's query, and so must not bypass policies."""
 TTL_JOB = "TTL"
@@ -45,7 +45,7 @@ _MAY_READ = ROW_WRITES | {
 
 
 def is_guarded(context: Context, table: Table) -> bool:
-    """Whether `check_write` has anything to check."""
+    """Return whether writes to a table are restricted by `check_write`."""
     catalog = context.gateway.catalog
     is_view = table.key in catalog.options and bool(catalog.options[table.key].query)
     return is_view or (
@@ -54,7 +54,7 @@ def is_guarded(context: Context, table: Table) -> bool:
 
 
 def check_write(context: Context, table: Table, sql: str) -> None:
-    """Before DML, also that of a trigger or a foreign key."""
+    """Reject a forbidden write to a mirror or materialized view, including one by a trigger or foreign key."""
     if not is_guarded(context, table):
         return
     if (owner := context.gateway.catalog.subscription_of(table.key)) is not None:
@@ -83,7 +83,7 @@ def check_owns(context: Context, key: tuple[str, str], kind: str = "materialized
 
 
 def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
-    """With whose privileges its options are carried out."""
+    """Return the client with whose privileges a table's options, such as its TTL, are carried out."""
     name = gateway.catalog.access.owners.get((RELATION, *table.key), "")
     if not name and options.is_trusted:
         return Client()
@@ -91,7 +91,10 @@ def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
 
 
 def check_statement(context: Context, statement: Statement) -> None:
-    """Before any statement, if the catalog has subscriptions or table options."""
+    """Reject DDL that would break a derived table, and reads of an unpopulated view.
+
+    This runs before every statement if the catalog has subscriptions or table options.
+    """
     catalog = context.gateway.catalog
     if statement.verb in ("CREATE", "ALTER", "DROP") and not statement.is_temporary:
         _check_references(context, statement)
@@ -166,7 +169,7 @@ def rollup_dependency(action: str, rollup: tuple[str, str]) -> ProgrammingError:
 
 
 def _check_references(context: Context, statement: Statement) -> None:
-    """A copy or a refresh deletes all rows, which a foreign key would prevent or pass on."""
+    """Reject a foreign key to a derived table. It would block or cascade the deletes of a copy or refresh."""
     for name, position in referenced_tables(statement.text):
         if (table := context.gateway.find_listed(name)) and is_guarded(context, table):
             raise ProgrammingError(
@@ -177,7 +180,7 @@ def _check_references(context: Context, statement: Statement) -> None:
 
 
 def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
-    """The options would apply to rows that they were not meant for."""
+    """Refuse to replace a table that has options, which would then apply to rows that they were not meant for."""
     if (options := catalog.options.get(key)) is not None:
         reason = "has a TTL" if options.ttl else "is a materialized view" if options.query else "is a rollup"
         raise ProgrammingError(
@@ -188,7 +191,7 @@ def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
 
 
 def _check_populated(context: Context, statement: Statement, empty: set[tuple[str, str]]) -> None:
-    """Uses are told by names without schemas, so one that another table has too is let through."""
+    """Reject a read of an unpopulated view. Matching ignores schemas, so a name that another table shares passes."""
     if (
         statement.kind not in _MAY_READ
         or selects_literals(statement.text)
@@ -210,7 +213,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
 
 
 def _check_mirrors(context: Context, statement: Statement) -> None:
-    """Columns of a mirror may be altered while the subscription is disabled, has stopped or cannot copy it."""
+    """Reject DDL on a mirror. Columns may be altered while its subscription is inactive or cannot copy it."""
     catalog = context.gateway.catalog
     if (
         context.connections.is_subscriber
@@ -235,7 +238,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
 
 
 def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
-    """Of the tables that a statement may alter, drop, replace, or give a trigger."""
+    """Return the keys of the tables that a statement may alter, drop, replace or add a trigger to."""
     kind, what, name = statement.kind, statement.object_kind, statement.target
     if kind is StatementKind.DROP and what == "SCHEMA":
         return [

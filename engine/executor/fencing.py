@@ -1,8 +1,7 @@
-"""Refuses the statements of a session that relies on definitions which have changed (`SET duckraft_catalog_version`).
+"""This module rejects the statements of a session that relies on a stale catalog (`SET duckraft_catalog_version`).
 
-Promises: what is refused has done nothing, and an open transaction goes on. Definitions, settings and the ends of
-transactions are never refused.
-Leaves to others: who relies on it, and why (`remote/stale_plans.py`).
+A rejected statement has no effect, and an open transaction continues. DDL, settings, COMMIT and ROLLBACK are never
+rejected. `remote/stale_plans.py` explains which sessions rely on this.
 """
 
 from __future__ import annotations
@@ -14,11 +13,12 @@ from .layout_changes import ABOUT_ROWS
 
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
-"""What replicas get in its place, which may be behind in all but where the rows are."""
+"""Replicas get this setting instead of the catalog version, since they may lag in everything but the layout."""
 
 
 def check(context: Context, statement: Statement) -> None:
-    """Raise SerializationError if a statement is about rows, or begins what will be, and the catalog is another."""
+    """Raise SerializationError if the expected catalog is stale, and a statement accesses rows or begins a transaction.
+    """
     catalog = context.gateway.catalog
     version, switches = catalog.version, context.switches
     if switches is not None and catalog.resharding.switch not in switches and statement.kind in ABOUT_ROWS:

@@ -1,9 +1,9 @@
-"""PostgreSQL's `lastval()`: the value that this session drew from a sequence most recently.
+"""This module implements PostgreSQL's `lastval()`, the session's most recent sequence value.
 
 DuckDB's `currval` reports the draws of all sessions, so it cannot be used. Instead, the value is recorded where
 duckraft sees it: for an INSERT of VALUES that draws for one column, and for a query that only calls `nextval`. Any
-other statement that may draw makes it unknown, and `lastval()` then fails. It never returns another session's value.
-In a cluster all values are drawn on the primary, so the session there has the record.
+other statement that may draw makes it unknown, and `lastval()` then fails. It never returns another session's value. In
+a cluster all values are drawn on the primary, so the session there has the record.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .context import Context
 from .layout_changes import ABOUT_ROWS
 
 PLACEHOLDER = "CAST(NULL /* duckraft lastval */ AS BIGINT)"
-"""The translation of `lastval()`. It can be described, and is replaced each time that the statement runs."""
+"""`lastval()` is translated to this expression. It can be described, and is replaced on each execution."""
 
 _ONLY_DRAWS = regex(
     r"""(?is)\s*select\s+(?:cast\s*\(|[\s(])*nextval\s*\(\s*'(?:[^']|'')*'\s*\)"""
@@ -34,7 +34,7 @@ _MAY_USE_DEFAULTS = frozenset(
 
 
 def with_value(context: Context, sql: str) -> str:
-    """Returns the statement with the session's value for each placeholder. Raises errors.Error."""
+    """Return the statement with the session's value for each placeholder. Raises errors.Error."""
     statement = Statement(sql)
     if (
         statement.kind not in ABOUT_ROWS
@@ -59,25 +59,25 @@ def with_value(context: Context, sql: str) -> str:
 
 
 def record(context: Context, values: Sequence[object]) -> None:
-    """Records the last of the values that the session has just drawn."""
+    """Record the last of the sequence values that the session has just drawn."""
     text = str(values[-1]) if values else ""
     context.last_drawn = int(text) if _INTEGER.fullmatch(text) else None
 
 
 def before_statement(context: Context, sql: str) -> None:
-    """Forgets the value if a statement that is about to run may draw another."""
+    """Forget the last value if a statement that is about to run may draw another."""
     if context.last_drawn is not None and _calls_sequence(context, sql):
         context.last_drawn = None
 
 
 def before_write(context: Context, statement: Statement) -> None:
-    """Forgets the value if the defaults of a write may draw another."""
+    """Forget the last value if the defaults of a write may draw another."""
     if context.last_drawn is not None and _uses_defaults(context, statement):
         context.last_drawn = None
 
 
 def after_statement(context: Context, sql: str, result: Result) -> Result:
-    """Returns the result of a statement. If that only calls `nextval`, its rows are read and the last is recorded."""
+    """Return a statement's result. If it only calls `nextval`, read its rows and record the last value."""
     if _ONLY_DRAWS.fullmatch(sql) is None:
         return result
     rows = result.fetchall()
@@ -86,7 +86,7 @@ def after_statement(context: Context, sql: str, result: Result) -> Result:
 
 
 def _calls_sequence(context: Context, sql: str) -> bool:
-    """Views and macros count too, and so does whatever is temporary, since its definition is not in the catalog."""
+    """Return whether SQL may advance a sequence, also through a view, a macro or an opaque temporary object."""
     if not (context.has_own_state or context.gateway.sequences.may_draw(sql)):
         return False
     says = sayer(sql, context.gateway.catalog)

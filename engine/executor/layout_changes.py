@@ -1,10 +1,11 @@
-"""Statements meet tables whose rows get another place: they wait out the switch, and are planned anew.
+"""This module makes statements wait while a table switches to a new layout, and then replans them.
 
-A statement notes the number of the layout when it begins (`Context.begun`). One that changes rows looks again when it
-has the catalog's lock, behind which no switch can come; a query when it has its snapshot.
-Promises: no statement reads or writes by a layout that is not the one in force, and none that begins anew has done
-anything. A snapshot that is older than a switch is refused the tables that have moved.
-Leaves to others: the switch (`cluster/resharding/`), nodes that have not heard of it (`fencing.py`).
+A statement records the layout number when it begins (`Context.begun`). A write checks it again once it holds the
+catalog lock, which excludes switches. A query checks it once it has its snapshot.
+
+No statement reads or writes with a stale layout, and a restarted statement has had no effect. A snapshot from before a
+switch cannot read the resharded tables. `cluster/resharding/` performs the switch, and `fencing.py` handles nodes that
+do not know of it yet.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from .context import Context
 
 _WAIT_S = 30.0
-"""A switch takes a moment, and a failover in the middle of it some seconds."""
+"""A switch is brief, but a failover in the middle of one takes several seconds."""
 _STEP_S = 0.002
 
 _OF_NO_TABLE = frozenset(
@@ -37,7 +38,7 @@ _OF_NO_TABLE = frozenset(
     }
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
-"""They may be about a table that they do not name: by its index, by its schema, or as one of all."""
+"""These statements may affect a table without naming it: through its index, its schema or the whole database."""
 ABOUT_ROWS = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
@@ -47,7 +48,7 @@ ABOUT_ROWS = ROW_WRITES | {
 
 
 class MovedError(SerializationError):
-    """A table of the statement has moved, or is about to, and the statement has done nothing: it begins anew."""
+    """A table of the statement was or is being resharded. The statement has had no effect, and is restarted."""
 
     def __init__(self) -> None:
         super().__init__("a table was resharded after the statement was planned")
@@ -58,7 +59,10 @@ class OutdatedTranslationError(MovedError):
 
 
 def wait(context: Context, statement: Statement) -> int:
-    """The number of a layout in which no table of a statement is closed. Raises OperationalError (55006)."""
+    """Wait until no table of a statement is switching, and return the layout number.
+
+    Raises OperationalError (55006).
+    """
     catalog, closed = None, []
     for _ in attempts(_WAIT_S, _STEP_S):
         if context.gateway.catalog is catalog:
@@ -75,7 +79,7 @@ def wait(context: Context, statement: Statement) -> int:
 
 
 def check(context: Context) -> None:
-    """Raise MovedError if the statement that runs cannot go on by the layout with which it began."""
+    """Raise MovedError if the running statement cannot continue with the layout that it began with."""
     catalog = context.gateway.catalog
     if context.begun is None or context.begun[0] == catalog.resharding.layout:
         return
@@ -106,7 +110,7 @@ def check_version(context: Context) -> None:
 
 
 def check_snapshot(context: Context, statement: Statement) -> None:
-    """Raise SerializationError if the transaction holds a snapshot in which a table of the statement is elsewhere."""
+    """Raise SerializationError if a table of the statement was resharded after the transaction's snapshot."""
     catalog, layout = context.gateway.catalog, context.connections.snapshots.layout
     if layout == catalog.resharding.layout:
         return
@@ -119,22 +123,25 @@ def check_snapshot(context: Context, statement: Statement) -> None:
 
 
 def _closed(context: Context, catalog: Catalog) -> list[Table]:
-    """A transaction that has changed groups goes on to their own fences: they cannot be set before it has ended."""
+    """Return the tables that are closed for a switch.
+
+    A transaction that has written in groups proceeds to their own fences, which cannot be set until it ends.
+    """
     has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
     tables = [*(catalog.ready_tables() if has_begun else catalog.listed_tables())]
-    if not has_begun:  # A group may have nothing but the shadow yet.
+    if not has_begun:  # A group may have only the shadow table so far.
         tables += [table for shadow in catalog.resharding.shadows for table in shadow.tables]
     return [table for table in tables if table.key in catalog.resharding.closed]
 
 
 def _used(context: Context, statement: Statement, catalog: Catalog, tables: list[Table]) -> list[Table]:
-    """Those of the tables that a statement may be about."""
+    """Return the `tables` that a statement may use."""
     if not tables or statement.kind in _OF_NO_TABLE:
         return []
     if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
         return tables
-    if isinstance(context.request, Call):  # Its text does not name its table.
+    if isinstance(context.request, Call):  # The request's text does not name its table.
         return tables
-    if statement.kind in DML:  # Keys have it look at other tables, and change them.
+    if statement.kind in DML:  # Foreign keys make DML read and write other tables.
         return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]
     return reached(statement.text, catalog, tables)

@@ -1,8 +1,8 @@
-"""PREPARE, EXECUTE, DEALLOCATE: a session's own statements with parameters.
+"""This module implements PREPARE, EXECUTE and DEALLOCATE.
 
-A prepared statement is kept as its text. EXECUTE runs that text like any other statement, with the values: it is routed
-or dealt out by them, and planned anew when tables have changed. DuckDB judges the text when it is prepared, and takes
-the arguments of EXECUTE apart and works them out.
+A prepared statement is stored as SQL. EXECUTE runs it with its arguments like any other statement, so it is routed by
+their values and replanned after DDL. DuckDB validates the SQL at PREPARE, and parses and evaluates the arguments of
+EXECUTE.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from .queries.row_numbers import with_rowids
 from .translations import has_same_definitions, in_dialect
 
 VARIABLE = "duckraft_prepared"
-"""The variable of the session's connection to the gateway from which `duckdb_prepared_statements()` reads."""
+"""`duckdb_prepared_statements()` reads this variable of the session's gateway connection."""
 
 _JUDGED, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
 _QUERIES = frozenset(
@@ -63,32 +63,32 @@ _PASSED_AS_THEY_ARE = frozenset(
         '"NULL"',
     }
 )
-"""Types whose values are of that type again when they come back from Python as parameters."""
+"""Values of these types keep their type when they are passed back from Python as parameters."""
 
 
 _INTEGER_DIGITS = 10
-"""A number of fewer digits is an INTEGER, as DuckDB takes it from Python too."""
+"""A number with fewer digits is an INTEGER, both as a literal and as a Python parameter."""
 
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """A statement with its parameters numbered or named. result_types: None where it has no result."""
+    """A `Prepared` is a statement with numbered or named parameters. `result_types` is None if it has no result."""
 
     name: str
     sql: str
     parameters: tuple[str, ...]
     result_types: tuple[str, ...] | None
     written: str = ""
-    """What `sql` was before a search path said what its names mean; empty if none has."""
+    """This is `sql` before the search path was applied, or empty if none was."""
     source: str = ""
-    """The PREPARE statement as the client wrote it."""
+    """This is the PREPARE statement as the client wrote it."""
     dialect: Dialect = Dialect.DUCKDB
     catalog: Catalog | None = None
-    """The catalog that `source` was translated for."""
+    """`source` was translated for this catalog."""
 
 
 def prepare(context: Context, command: PreparedCommand) -> Result:
-    """PREPARE name AS statement. Raises errors.Error if the statement could not run."""
+    """Run `PREPARE name AS statement`. Raises errors.Error if the statement is invalid."""
     body, start = command.body, command.body_start
     kind = Statement(body).kind
     if kind not in _QUERIES | _CHANGES or first_word(body) == "CALL":
@@ -107,7 +107,7 @@ def prepare(context: Context, command: PreparedCommand) -> Result:
 
 
 def note_source(context: Context, source: str, catalog: Catalog) -> None:
-    """Records the client's text of the PREPARE that has just run, and the catalog from before its translation."""
+    """Record the client's text of the PREPARE that has just run, and the catalog from before its translation."""
     name = significant(source)[1].identifier.lower()
     if name in context.prepared:
         context.prepared[name] = replace(
@@ -116,7 +116,7 @@ def note_source(context: Context, source: str, catalog: Catalog) -> None:
 
 
 def executed_by(context: Context, sql: str) -> Prepared | None:
-    """Returns the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
+    """Return the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
     statement = Statement(sql)
     return context.prepared.get(
         (statement.explained if statement.verb == "EXPLAIN" else statement).executed_name
@@ -124,7 +124,7 @@ def executed_by(context: Context, sql: str) -> Prepared | None:
 
 
 def translate_again(context: Context, sql: str) -> None:
-    """Updates the translation of the statement that an EXECUTE names, if DDL has run since. Raises errors.Error."""
+    """Update the translation of the statement that an EXECUTE names, if DDL has run since. Raises errors.Error."""
     known, catalog = executed_by(context, sql), context.gateway.catalog
     if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
         return
@@ -134,10 +134,10 @@ def translate_again(context: Context, sql: str) -> None:
 
 
 def run_prepared(context: Context, command: PreparedCommand, parameters: Parameters) -> Result:
-    """EXECUTE name [(arguments)]. Raises errors.Error."""
+    """Run `EXECUTE name [(arguments)]`. Raises errors.Error."""
     statement, values, arguments = _bind(context, command, parameters)
     prepared = context.prepared[command.key]
-    # Asked first: the rows of the result wait on the same connection.
+    # Get the names first, because the result will occupy the same connection.
     names = _names(context, prepared, arguments) if statement != prepared.sql else None
     with at_position(None):
         result = context.run(statement, values)
@@ -149,7 +149,7 @@ def run_prepared(context: Context, command: PreparedCommand, parameters: Paramet
 
 
 def _names(context: Context, prepared: Prepared, arguments: Parameters) -> list[str] | None:
-    """How the columns are called where no value is written into the text; None if DuckDB cannot tell."""
+    """Return the column names as they are without inlined arguments, or None if DuckDB cannot describe them."""
     with context.binder.given(arguments) as binder:
         described = binder.describe(without_row_locks(prepared.sql))
     return None if described is None else [column.name for column in described]
@@ -158,7 +158,7 @@ def _names(context: Context, prepared: Prepared, arguments: Parameters) -> list[
 def _bind(
     context: Context, command: PreparedCommand, parameters: Parameters
 ) -> tuple[str, Parameters, Parameters]:
-    """The statement that an EXECUTE runs, its values, and all arguments as Python has them. Raises errors.Error."""
+    """Return an EXECUTE's SQL, its remaining parameters, and all arguments as Python values. Raises errors.Error."""
     name, prepared = command.name, context.prepared.get(command.key)
     if prepared is None:
         raise ProgrammingError(
@@ -199,19 +199,19 @@ def _bind(
 
 
 def _is_kept_by_python(value: Any, kind: str, text: str | None) -> bool:
-    """Whether a value that DuckDB gave to Python is the same one when it is sent back."""
+    """Return whether a DuckDB value survives a round trip through Python."""
     if text is None:
         return kind == '"NULL"'  # Python's None has no type.
     if kind in ("DATE", "TIMESTAMP"):
-        # Infinity comes as Python's last or first day, a year that Python does not have as text.
+        # Infinity arrives as Python's first or last date, and a year outside Python's range as a string.
         return isinstance(value, date) and "infinity" not in text
     return kind in _PASSED_AS_THEY_ARE or kind.startswith("DECIMAL")
 
 
 def _plain_values(lexemes: Sequence[Lexeme]) -> list[Any] | None:
-    """The arguments of an EXECUTE, if each is a plain string, a small whole number or NULL; DuckDB need not be asked.
+    """Return the arguments of an EXECUTE if all are plain strings, small integers or NULL, and otherwise None.
 
-    lexemes: what stands behind the name. Measured: asking takes three times as long as a routed query.
+    `lexemes` follow the statement's name. This avoids a DuckDB call that takes three times as long as a routed query.
     """
     if not lexemes:
         return []
@@ -233,7 +233,7 @@ def _plain_values(lexemes: Sequence[Lexeme]) -> list[Any] | None:
 
 
 def unfolded(context: Context, sql: str, start: int, parameters: Parameters) -> tuple[str, Parameters] | None:
-    """An EXPLAIN of an EXECUTE as one of the statement that it runs; None for every other. start: what is explained."""
+    """Expand the EXECUTE at offset `start` of an EXPLAIN into its SQL and parameters. Return None for other SQL."""
     if first_word(sql[start:]) != "EXECUTE":
         return None
     body = " " * start + sql[start:]
@@ -243,7 +243,7 @@ def unfolded(context: Context, sql: str, start: int, parameters: Parameters) -> 
 
 
 def deallocate(context: Context, command: PreparedCommand) -> Result:
-    """DEALLOCATE [PREPARE] name; ALL forgets every one. A name that is not there is none to forget, as in DuckDB."""
+    """Run `DEALLOCATE [PREPARE] name` or `DEALLOCATE ALL`. As in DuckDB, an unknown name is not an error."""
     if not command.name:
         context.prepared = {}
     else:
@@ -253,7 +253,7 @@ def deallocate(context: Context, command: PreparedCommand) -> Result:
 
 
 def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
-    """Have DuckDB prepare it, where the table that it changes is a table: the types of its result."""
+    """Validate a statement with DuckDB's PREPARE, on a shard if it writes a table, and return its result types."""
     connections = context.connections
     body = bindable(context, with_rowids(context, as_queries(body)), kind)
     shard = shard_of_target(context, body) if kind in _CHANGES else None
@@ -269,14 +269,14 @@ def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tupl
 
 
 def shard_of_target(context: Context, body: str) -> int | None:
-    """The first shard of the table that a change is about; None if it is no local table."""
+    """Return the first shard of a write's target, or None if that is not a local table."""
     name = name_of_target(body)
     table = None if name is None else context.gateway.find_table(name)
     return None if table is None else table.placements[0]
 
 
 def _with_literal(statement: str, parameter: str, literal: str) -> str:
-    """The statement with a parameter's value in its place."""
+    """Return the statement with one parameter replaced by a literal."""
     pieces: list[str] = []
     position = 0
     for lexeme in scan(statement):
@@ -287,7 +287,7 @@ def _with_literal(statement: str, parameter: str, literal: str) -> str:
 
 
 def _list(context: Context) -> None:
-    """Tell `duckdb_prepared_statements()` what there is."""
+    """Publish the session's prepared statements to `duckdb_prepared_statements()`."""
     listed = [
         {
             "name": kept.name,

@@ -1,8 +1,8 @@
-"""Detects SQL that was translated for table definitions that have changed since.
+"""This module detects SQL that was translated for table definitions that have since changed.
 
 The translation of PostgreSQL's SQL depends on the catalog: operand types select operators, and lengths and identity
-columns become checks. DDL can commit between the translation and the moment when the statement has its locks. Such a
-statement is rejected before it has any effect, and the caller translates it again.
+columns become checks. DDL can commit after the translation and before the statement has its locks. Such a statement is
+rejected before it has any effect, and the caller translates it again.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 
 
 class Translated(NamedTuple):
-    """A statement in DuckDB's SQL, and the catalog that it was translated for."""
+    """A `Translated` pairs a statement in DuckDB's SQL with the catalog that it was translated for."""
 
     text: str
     catalog: Catalog
 
 
 def has_same_definitions(before: Catalog, now: Catalog) -> bool:
-    """Returns whether no DDL separates two catalogs. A change of an identity column keeps the catalog version."""
+    """Return whether no DDL separates two catalogs. A change of an identity column keeps the catalog version."""
     return before is now or (before.version == now.version and _identities(before) == _identities(now))
 
 
 def is_outdated(context: Context, statement: Statement) -> bool:
-    """Returns whether DDL has changed one of the statement's tables since it was translated."""
+    """Return whether DDL has changed one of the statement's tables since it was translated."""
     translated, now = context.translated, context.gateway.catalog
     if translated is None or has_same_definitions(translated.catalog, now):
         return False
@@ -47,7 +47,7 @@ def is_outdated(context: Context, statement: Statement) -> bool:
 
 @contextmanager
 def in_dialect(context: Context, dialect: Dialect) -> Iterator[None]:
-    """Sets the session's dialect for a block. A prepared statement keeps the dialect that it was written in."""
+    """Set the session's dialect for a block. A prepared statement keeps the dialect that it was written in."""
     current, context.dialect = context.dialect, dialect
     try:
         yield

@@ -1,10 +1,11 @@
-"""Statements meet definitions that a transaction has changed and not committed: they wait for its end.
+"""This module makes statements wait for another transaction's uncommitted DDL on the objects that they use.
 
-A statement looks at the catalog before it begins, and again when it has its table locks or, if it takes none, its
+A statement checks the catalog before it begins, and again once it has its table locks or, if it takes none, its
 snapshot.
-Promises: no statement of another session reads rows, columns, views or macros that are not committed, or changes rows
-that an undoing would lose. A table that is not there for it yet is missed at once, as in PostgreSQL.
-Leaves to others: making and undoing these definitions (`commands/ddl/transactional/`). Lists of the catalog show them.
+
+No other session reads uncommitted rows, columns, views or macros, or writes rows that a rollback would lose. A table
+whose creation is uncommitted is reported as missing immediately, as in PostgreSQL. Catalog listings do show uncommitted
+objects. `commands/ddl/transactional/` applies and rolls back the DDL.
 """
 
 from __future__ import annotations
@@ -53,11 +54,11 @@ _READ_NOTHING = frozenset(
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
 _TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
-"""How the names of the functions begin that are told by an argument what they use."""
+"""This pattern matches the start of the names of functions that take an object's name as an argument."""
 
 
 def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement once all that it uses is committed. Raises errors.Error; after MovedError it begins anew."""
+    """Run a statement once everything that it uses is committed. Raises errors.Error; MovedError restarts it."""
     catalogs, own = context.gateway.catalogs, context.connections.transactions
     catalog = catalogs.in_force
     if catalog.uncommitted is not None:
@@ -72,7 +73,8 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
         if own.current is None and _has_given_way(context, statement):
             raise MovedError from None
         raise
-    except ProgrammingError:  # It may have missed what was being undone, or is newer than its snapshot.
+    except ProgrammingError:
+        # An object may be missing because it was being rolled back, or is newer than the snapshot.
         _check_not_redefined(context, statement)
         if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
@@ -96,7 +98,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
 
 @contextmanager
 def all_committed(context: Context) -> Iterator[None]:
-    """Have the write lock at a time when no other transaction has changed definitions. Raises errors.Error."""
+    """Hold the write lock, once no other transaction has uncommitted DDL. Raises errors.Error."""
     gateway, began_at = context.gateway, time.monotonic()
     while True:
         with gateway.write_lock:
@@ -135,9 +137,9 @@ def _check_not_redefined(context: Context, statement: Statement) -> None:
 
 
 def _has_given_way(context: Context, statement: Statement) -> bool:
-    """Whether a change without BEGIN was undone only since it held a table lock, and can run once more.
+    """Return whether an autocommit write was a deadlock victim only because of its table lock, and can be retried.
 
-    It has waited for rows of a transaction, which then came to a definition and waited for the writers of its table.
+    It waited for rows of a transaction that then ran DDL, which waited for the table's writers.
     """
     if statement.kind not in ROW_WRITES or HANDED_IN in statement.written:
         return False
@@ -149,7 +151,7 @@ def _has_given_way(context: Context, statement: Statement) -> bool:
 
 
 def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
-    """Tables, and those whose changes may reach them: by what a foreign key does, or by a trigger."""
+    """Return `tables` and all tables whose writes may reach them through foreign key actions or triggers."""
     reaching = [
         (key.parent_key, table.key)
         for table in catalog.listed_tables()
@@ -166,7 +168,7 @@ def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
 
 
 def _wait(context: Context, statement: Statement) -> Catalog:
-    """A catalog in which nothing that the statement uses is uncommitted. Raises errors.Error."""
+    """Wait until nothing that the statement uses is uncommitted, and return that catalog. Raises errors.Error."""
     gateway, began_at = context.gateway, time.monotonic()
     while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
         names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
@@ -199,7 +201,7 @@ def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
 
 
 def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
-    """Return when it is worth looking again at what a catalog has uncommitted. Raises errors.Error."""
+    """Wait until the uncommitted DDL in `catalog` may have ended. Raises errors.Error."""
     gateway, own = context.gateway, context.connections.transactions
     while not gateway.makes_changes:
         if gateway.catalog is not catalog:
@@ -222,27 +224,27 @@ def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
 
 
 def is_own(context: Context, catalog: Catalog) -> bool:
-    """Whether what a catalog has uncommitted is the session's."""
+    """Return whether a catalog's uncommitted DDL belongs to this session."""
     own = context.connections.transactions.definitions.transaction
     return own is not None and catalog.uncommitted is not None and own.id == catalog.uncommitted.transaction
 
 
 def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> bool:
-    """Whether a statement could use what another transaction has not committed."""
+    """Return whether a statement could see another transaction's uncommitted DDL."""
     if is_own(context, catalog):
         return False
     if context.at_primary.transaction is not None:
-        return False  # Whatever it reads, it reads there.
+        return False  # The statement reads everything on the primary.
     return statement.kind not in _READ_NOTHING or statement.object_kind == "TASK"
 
 
 def _only_reads(statement: Statement) -> bool:
-    """Whether it is certain to change no table of the database."""
+    """Return whether a statement certainly writes no permanent table."""
     return statement.kind in _READS or statement.is_temporary
 
 
 def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
-    """Whether a statement without table locks may have read what was uncommitted, or still is."""
+    """Return whether a statement without table locks may have read the effects of uncommitted DDL."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
     now = catalogs.in_force
     if catalogs.uncommitted_version <= begun.version:
@@ -256,7 +258,7 @@ def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bo
 
 
 def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
-    """Those of the names that a statement may use. Of a query, columns and strings do not count."""
+    """Return the `names` that a statement may use. In a query, column names and strings do not count."""
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
@@ -271,7 +273,7 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
 
 
 def _mentioned(context: Context, statement: Statement) -> list[Mention]:
-    """What a query mentions; nothing for other statements, and where DuckDB's parser does not tell."""
+    """Return the objects that a query mentions, or nothing for other statements or if DuckDB cannot parse it."""
     if statement.kind is StatementKind.QUERY:
         with suppress(Error), context.gateway.asking(about_rows=False) as connection:
             return mentions(connection, [statement.text])[0]
@@ -279,7 +281,7 @@ def _mentioned(context: Context, statement: Statement) -> list[Mention]:
 
 
 def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:
-    """Raise ProgrammingError if a statement uses a table or view that only another transaction has."""
+    """Raise ProgrammingError if a statement uses a table or view whose creation is not yet committed."""
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)
     names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]

@@ -1,4 +1,4 @@
-"""Finds the tables that a statement may use, so that they can be locked before it is planned.
+"""This module finds the tables that a statement may use, so that they can be locked before it is planned.
 
 A statement uses the tables that it names, those that its views and macros name, and those that its writes reach through
 foreign keys and triggers. If a name is computed at run time, as in `query_table(getvariable('t'))`, it uses all tables.
@@ -44,14 +44,15 @@ _LONG_TEXT = 1000
 _PASSIVE = frozenset({"NO ACTION", "RESTRICT"})
 _MAY_READ = regex(r"\b(?:from|using|table|(?:un)?pivot\w*|summarize|desc|describe|show)\b", re.IGNORECASE)
 _QUALIFIED = regex(r"""((?:"[^"]*")+)\.((?:"[^"]*")+)|'[^']*'|(?:"[^"]*")+""")
-"""Matches a table name in a bound fragment, or a string or an identifier that could contain the text of one."""
+"""This matches a table name in a bound fragment, or a string or identifier that could contain the text of one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """What a write to one table can lead to.
+    """A `Reach` describes the indirect effects of a write to one table.
 
-    uses: through foreign keys and triggers. has_steps: whether statements follow that only the primary can run.
+    `uses` includes the objects reached through foreign keys and triggers. `has_steps` says whether statements follow
+    that only the primary can run.
     """
 
     uses: Uses
@@ -59,7 +60,7 @@ class Reach:
 
 
 class _Objects:
-    """The objects of one catalog, indexed for lookups. Safe for threads."""
+    """`_Objects` indexes the objects of one catalog. It is thread-safe."""
 
     def __init__(self, catalog: Catalog) -> None:
         self.catalog = catalog
@@ -72,7 +73,7 @@ class _Objects:
         self.reaches: dict[Key, Reach] = {}
 
     def are_of(self, catalog: Catalog) -> bool:
-        """Whether another catalog has the same objects, as it does after a sequence has reserved values."""
+        """Return whether another catalog has the same objects, as it does after a sequence has reserved values."""
         own = self.catalog
         return catalog is own or (
             catalog.tables is own.tables
@@ -83,7 +84,7 @@ class _Objects:
 
 
 class _Index:
-    """Keeps the `_Objects` of a database's current catalog."""
+    """An `_Index` caches the `_Objects` of a database's current catalog."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -107,7 +108,7 @@ def lock_queried(context: Context, sql: str) -> None:
 
 
 def uses_of(context: Context, statement: Statement) -> Uses:
-    """Return what a statement may use. Raises errors.Error."""
+    """Return the objects that a statement may use. Raises errors.Error."""
     text = statement.text
     if statement.kind is StatementKind.QUERY and Hint.PLANNED in context.request.hints:
         return read_by(context, text)
@@ -160,7 +161,7 @@ def key_of(gateway: Gateway, name: Name) -> Key:
 
 
 def reach_of(gateway: Gateway, key: Key) -> Reach:
-    """Return what a write to a table can lead to."""
+    """Return the indirect effects of a write to a table."""
     objects = gateway.shared(_Index).current()
     if key not in objects.tables:
         return Reach(Uses(written={key}), has_steps=False)
@@ -192,7 +193,7 @@ def _reach(objects: _Objects, first: Key) -> Reach:
 
 
 def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Iterable[str] = ()) -> Uses:
-    """Follow the names in a text. own: the texts of the session's temporary views and macros, by name."""
+    """Return the objects that SQL uses, transitively. `own` maps temporary views and macros to their SQL."""
     read, called = set[Key](), set[Key]()
     texts = [(sql, "main")]
     for text, home in texts:  # The list grows.
@@ -220,7 +221,7 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
 
 
 def _is_meant(definition: Definition, sort: Sort, schemas: set[str]) -> bool:
-    """Whether a name of this sort may mean a definition. The qualifier of a function may be a column, as in `x.f()`."""
+    """Return whether a name may refer to `definition`. A function's qualifier may be a column, as in `x.f()`."""
     if sort is Sort.FUNCTION:
         return definition.kind.startswith("MACRO")
     return (
@@ -239,7 +240,7 @@ def with_foreign_texts(context: Context, text: str) -> str:
     """Return a text, followed by those of the temporary and attached views and macros that it may use."""
     waiting = list(context.connections.transactions.definitions.temporary_texts.items())
     if context.gateway.has_foreign_functions:
-        # Not on the session's connection, where the rows of the statement may be waiting.
+        # Avoid the session's connection, which the statement's result may occupy.
         with context.gateway.asking(about_rows=False) as connection:
             waiting += duck.rows(
                 connection,

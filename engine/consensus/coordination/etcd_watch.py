@@ -1,11 +1,10 @@
-"""Watches of an etcd: each a stream of what changes, read ahead by a thread of its own.
+"""This module implements etcd watches. Each is a stream of changes that its own thread reads ahead.
 
-A stream stays open for as long as its end point answers, however little changes: etcd would read all that others have
-changed since the last change here to begin a new one. It tells now and then how far it has come, and the next stream
-begins there.
-Promises: a watch goes on at another end point when its own is gone, stands still or has no leader. Why etcd refuses one
-is in the log; it is asked again ever more seldom.
-Leaves to others: HTTP (`etcd_gateway.py`), what to do when etcd has forgotten the changes to come next (`mirror.py`).
+A stream stays open while its endpoint responds, even if idle: to start a new one, etcd would have to scan all unrelated
+changes since the last watched one. etcd reports its progress periodically, and the next stream starts there.
+
+A watch moves to another endpoint when its own is down, hangs or has no leader. If etcd rejects a watch, the reason is
+logged and the watch is retried with backoff. `etcd_gateway.py` handles HTTP, and `mirror.py` recovers from compaction.
 """
 
 from __future__ import annotations
@@ -28,21 +27,21 @@ from .etcd_gateway import Gateway
 from .store import Change, Event, KeyValue, Watch
 
 QUIET_S = 5.0
-"""After this long without a word of a watch, its end point is asked whether it stands still."""
+"""After a stream has been silent this long, its endpoint is probed to see whether it hangs."""
 _BEGIN_S = 5.0
-"""How long the first word may take."""
+"""The first message of a stream must arrive within this time."""
 _AHEAD = 1024
-"""How many changes a watch reads ahead of who polls."""
+"""A watch buffers at most this many changes that have not been polled."""
 _PAUSE_S = 0.1
-"""Between attempts to watch."""
+"""A watch pauses this long between attempts to open a stream."""
 _REFUSED_S, _REFUSED_MAX_S = 1.0, 30.0
-"""The same if etcd refuses this client, at first and in the end: to look at a password costs it much."""
+"""These bound the backoff after etcd rejects this client, because checking a password is expensive for etcd."""
 
 log = logging.getLogger("duckraft.coordination")
 
 
 class Watches:
-    """Those of one store, and a thread that ends the streams of end points that answer no more."""
+    """`Watches` tracks the watches of one store. Its thread closes the streams of unresponsive endpoints."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -52,7 +51,7 @@ class Watches:
         self._thread: threading.Thread | None = None
 
     def begin(self, namespace: bytes, key_range: Mapping[str, Any], from_revision: int) -> EtcdWatch:
-        """A new one."""
+        """Start a watch on `key_range` at `from_revision`."""
         watch = EtcdWatch(self._gateway, namespace, key_range, from_revision)
         with self._lock:
             self._watches.add(watch)
@@ -61,7 +60,7 @@ class Watches:
         return watch
 
     def close(self) -> None:
-        """End all. Closing twice is fine."""
+        """Close all watches. This is idempotent."""
         self._closing.set()
         for watch in self._all():
             watch.close()
@@ -83,10 +82,7 @@ class Watches:
 
 
 class EtcdWatch(Watch):
-    """A watch with a thread that reads ahead, since a read of a stream cannot be given up and gone on with.
-
-    stream: the one that is being read.
-    """
+    """An `EtcdWatch` reads ahead in a thread, because a read from its `stream` cannot be interrupted and resumed."""
 
     def __init__(
         self, gateway: Gateway, namespace: bytes, key_range: Mapping[str, Any], from_revision: int
@@ -96,17 +92,17 @@ class EtcdWatch(Watch):
         self._range = key_range
         self._next = from_revision
         self._seen = 0
-        """The highest revision of etcd that it was told: a lower one later means that some are gone."""
+        """This is the highest revision that etcd has reported. A lower one later means that revisions were lost."""
         self._changed = threading.Condition()
         self._read: deque[Change] = deque()
         self._error: Error | None = None
         self.stream: Stream | None = None
         self._refused_s = 0.0
-        """How long it has waited since etcd refused it; 0 if it did not."""
+        """This is the current backoff after a rejection by etcd, or 0 if the watch was not rejected."""
         self._refusal = ""
-        """The reason that was told last."""
+        """This is the rejection reason that was logged last."""
         self._closed = False
-        # A daemon: a program that forgets to close a watch ends all the same.
+        # A daemon thread lets a program exit even if it forgets to close the watch.
         start_thread(self._follow, name="duckraft-etcd-watch", daemon=True)
 
     def poll(self, timeout_s: float) -> Change | None:
@@ -171,7 +167,7 @@ class EtcdWatch(Watch):
             if result.get("created"):
                 self._refused_s, self._refusal = 0.0, ""
             elif not result.get("events"):
-                # All up to this revision was told, whatever others have changed since the last change here.
+                # A progress notification: all watched changes up to this revision have been delivered.
                 self._next = max(self._next, revision_of(result) + 1)
             for change in _changes(result, self._namespace):
                 self._take(change)
@@ -194,7 +190,7 @@ class EtcdWatch(Watch):
             self._refused(result.get("cancel_reason", "no reason was given"))
 
     def _refused(self, why: str) -> None:
-        """Say why etcd refuses this, and wait before it is asked again. A new login may be all that is needed."""
+        """Log why etcd rejected the watch, and back off. A new login may be all that is needed."""
         if self._gateway.log_out() and not self._refused_s:
             self._refused_s = _PAUSE_S
         else:
@@ -221,7 +217,7 @@ class EtcdWatch(Watch):
 
 
 def _changes(result: Mapping[str, Any], namespace: bytes) -> list[Change]:
-    """What one message of a watch tells. It has all events of each of its revisions."""
+    """Return the changes in one watch message, which contains all events of each of its revisions."""
     events = [
         Event(entry_of(each["kv"], namespace), deleted=each.get("type") == "DELETE")
         for each in result.get("events", ())
@@ -231,7 +227,7 @@ def _changes(result: Mapping[str, Any], namespace: bytes) -> list[Change]:
 
 
 def entry_of(fields: Mapping[str, Any], namespace: bytes) -> KeyValue:
-    """A key of etcd. Its JSON leaves out what is 0 or empty, and has 64-bit numbers as texts."""
+    """Decode an etcd key. etcd's JSON omits zero and empty fields, and writes 64-bit numbers as strings."""
     return KeyValue(
         b64decode(fields["key"]).removeprefix(namespace),
         b64decode(fields.get("value", "")),
@@ -243,5 +239,5 @@ def entry_of(fields: Mapping[str, Any], namespace: bytes) -> KeyValue:
 
 
 def revision_of(answer: Mapping[str, Any]) -> int:
-    """Where etcd was when it answered."""
+    """Return etcd's revision at the time of a response."""
     return int(answer["header"]["revision"])

@@ -1,9 +1,8 @@
-"""Which nodes form a group where nobody says so.
+"""This module chooses the nodes of replication groups when the user does not specify them.
 
-Promises: a group has nodes in as many zones as it can, also where a zone with few nodes then has more to keep than the
-others. A node whose zone is not known counts as one that stands apart. No two new groups have the same first node,
-which is the first primary.
-Leaves to others: when groups are formed, and noting them (`groups.py`).
+A group spans as many zones as possible, even if the nodes of a small zone then store more than the rest. A node with an
+unknown zone counts as a zone of its own. No two new groups have the same first node, which is the initial primary.
+`groups.py` decides when groups are formed, and records them.
 """
 
 from __future__ import annotations
@@ -17,10 +16,10 @@ from functools import partial
 def new_groups(
     alone: Sequence[str], zones: Mapping[str, str], groups: Iterable[Sequence[str]], replicas: int
 ) -> list[tuple[str, ...]]:
-    """The nodes of groups by which each of those that are `alone` is in one.
+    """Return the nodes of new groups, chosen so that every node in `alone` belongs to one.
 
-    zones: of all nodes that may be taken, by node; empty if not known. groups: the nodes of those that there are.
-    replicas: how many nodes each has.
+    `zones` maps each eligible node to its zone, which is empty if unknown. `groups` lists the nodes of the existing
+    groups. Each new group has `replicas` nodes.
     """
     known = Counter(zone for zone in zones.values() if zone)
     is_any_as_good = max(known.values(), default=0) <= 1 or len(set(zones.values())) == 1
@@ -38,9 +37,9 @@ def new_groups(
 def laid_out(
     replicas: Mapping[str, int], now: Mapping[str, Sequence[str]], zones: Mapping[str, str]
 ) -> dict[str, tuple[str, ...]]:
-    """The nodes of groups that are to share the nodes of `zones` evenly, each with so many replicas if it can.
+    """Spread groups evenly over the nodes in `zones`, and return the nodes of each group.
 
-    now: where they are. Of nodes that are equally good, a group keeps those.
+    Each group gets its number of `replicas` if possible. Among equally good nodes, it keeps those that it has in `now`.
     """
     uses = Counter[str]()
 
@@ -60,14 +59,14 @@ def laid_out(
 
 
 def _neighbours(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> int:
-    """How many of some nodes are in the zone of another."""
+    """Return how many of `nodes` are in the same zone as `node`."""
     return sum(zones[other] == zones[node] for other in nodes) if zones[node] else 0
 
 
 def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
-    """Groups that put each node in one if the numbers allow it, and else in two at most.
+    """Return groups that use each node once if the numbers allow it, and otherwise at most twice.
 
-    Equal shares would take a group for each node, and as many processes on every node as there are replicas.
+    Exactly equal shares would need one group per node, and as many processes on every node as there are replicas.
     """
     count = len(nodes) // replicas if len(nodes) % replicas == 0 else 2 * len(nodes) // replicas
     ring = itertools.cycle(nodes)
@@ -77,7 +76,7 @@ def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]
 def _group_of(
     first: str, alone: Sequence[str], zones: Mapping[str, str], uses: Counter[str], replicas: int
 ) -> tuple[str, ...]:
-    """A node with others: of the zones that have fewest in the group, those that are in fewest groups."""
+    """Build a group around `first`, preferring its least represented zones, and then the least used nodes."""
     nodes = [first]
 
     def rank(node: str) -> tuple[int, int, bool]:

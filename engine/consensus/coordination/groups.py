@@ -1,9 +1,9 @@
-"""The groups of nodes that keep shards: which there are, on which nodes, and where these listen.
+"""This module records the replication groups, their nodes, and the addresses on which those listen.
 
-Each group is a cluster of its own, whose nodes run on nodes of this one.
-Promises: a name belongs to one group at a time. What a node has of a group stays noted until it says that it is gone,
-also behind the end of the group; an id is never given again.
-Leaves to others: running the nodes (`duckraft.proxy.node.groups`), what is in the shards.
+Each group is a cluster of its own, whose nodes run on nodes of this cluster.
+
+A name belongs to one group at a time, and an ID is never reused. A node's files of a group stay recorded until the node
+reports them deleted, even after the group is dropped. `duckraft.proxy.node.groups` runs the nodes.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ _LEFT = PREFIX + b"left/"
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """A group.
+    """A `Group` is the record of one replication group.
 
-    id: also of its cluster. nodes: of this cluster, by name; the first founds the group's. is_founded: whether it has
-    done so, which happens once. addresses: where the nodes of the group listen for each other, by node. is_formed:
-    whether the cluster has made it by itself.
+    `id` is also the ID of the group's cluster. `nodes` names nodes of this cluster. The first one bootstraps the
+    group's cluster, exactly once, and `is_founded` says whether it has. `addresses` maps each node to its peer address
+    within the group. `is_formed` says whether the group was created automatically.
     """
 
     name: str
@@ -58,28 +58,28 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class KnownGroups:
-    """groups: by name. left: nodes that still have files of a group that they keep no longer, by its id."""
+    """`KnownGroups` lists the groups by name. `left` maps a group ID to former nodes that still have its files."""
 
     groups: tuple[Group, ...] = ()
     left: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
 
     def find(self, name: str) -> Group | None:
-        """The group of this name, in whatever case."""
+        """Return the group with this name, ignoring case, or None."""
         return next((group for group in self.groups if group.name.lower() == name.lower()), None)
 
     def free_names(self) -> Iterator[str]:
-        """Names for groups that are made by themselves."""
+        """Yield unused names for automatically created groups."""
         return (name for number in count(1) if self.find(name := f"g{number}") is None)
 
 
 class GroupRecords:
-    """Those in a store. All methods raise StoreUnavailableError."""
+    """`GroupRecords` reads and writes the group records in a store. All methods raise StoreUnavailableError."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def create(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> Group:
-        """Note a new group. Raises ProgrammingError (42710) if there is one of this name."""
+        """Record a new group. Raises ProgrammingError (42710) if the name is taken."""
         group = Group(name, secrets.token_hex(16), tuple(nodes))
         creating = Transaction((absent(_key(name)),), (_put(group),))
         if not self._store.commit(creating, timeout_s=timeout_s).succeeded:
@@ -91,11 +91,11 @@ class GroupRecords:
         return group
 
     def begin_with(self, groups: Sequence[Group], *, timeout_s: float = TIMEOUT_S) -> None:
-        """Note the groups with which a cluster is founded."""
+        """Record the initial groups of a new cluster."""
         self._store.commit(Transaction(then=tuple(map(_put, groups))), timeout_s=timeout_s)
 
     def form(self, zones: Mapping[str, str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Note groups for the nodes that keep none, unless they are too few. zones, replicas: as for `new_groups`."""
+        """Create groups for the nodes that are in none, if there are enough. See `new_groups` for the arguments."""
         known = self.read(timeout_s=timeout_s)
         free = [node for node in zones if not any(node in group.nodes for group in known.groups)]
         if len(free) < replicas:
@@ -107,7 +107,7 @@ class GroupRecords:
         self._store.commit(Transaction(conditions, tuple(map(_put, new))), timeout_s=timeout_s)
 
     def drop(self, name: str, *, timeout_s: float = TIMEOUT_S) -> None:
-        """End a group; its nodes see to what they have of it. Raises ProgrammingError (42704) if there is none."""
+        """Drop a group, whose nodes then clean up its files. Raises ProgrammingError (42704) if it does not exist."""
         while True:
             entry = self._store.get(_key(name), timeout_s=timeout_s)
             if entry is None:
@@ -120,7 +120,7 @@ class GroupRecords:
                 return
 
     def place(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> None:
-        """Have these nodes keep a group, and no others. Raises ProgrammingError (42704) if there is none."""
+        """Assign a group to exactly these nodes. Raises ProgrammingError (42704) if it does not exist."""
         while True:
             entry = self._store.get(_key(name), timeout_s=timeout_s)
             if entry is None:
@@ -138,7 +138,7 @@ class GroupRecords:
                 return
 
     def _leave(self, group: Group, nodes: Sequence[str], timeout_s: float) -> tuple[Compare, Put]:
-        """What notes that nodes still have files of a group, and the condition that no others were noted meanwhile."""
+        """Return a guard against concurrent updates, and the write that records that `nodes` have leftover files."""
         key = _LEFT + group.id.encode()
         before = self._store.get(key, timeout_s=timeout_s)
         known = [] if before is None else json.loads(before.value)
@@ -146,20 +146,20 @@ class GroupRecords:
         return as_before, Put(key, json.dumps(sorted({*known, *nodes})).encode())
 
     def note_founded(self, group: Group, *, timeout_s: float = TIMEOUT_S) -> None:
-        """The first node has founded the group's cluster: from now on, nodes can only join it."""
+        """Record that the first node has bootstrapped the group's cluster. From now on, nodes can only join it."""
         entry = self._store.get(_key(group.name), timeout_s=timeout_s)
         if entry is not None and (known := _group(entry)).id == group.id:
             founding = Transaction((unchanged(entry),), (_put(replace(known, is_founded=True)),))
             self._store.commit(founding, timeout_s=timeout_s)
 
     def note_address(self, group: Group, node: str, address: str, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Where a node of the group listens from now on, unless the group is no more."""
+        """Record the address on which a node of the group listens, unless the group has been dropped."""
         is_there = Compare(_key(group.name), Aspect.VERSION, Relation.GREATER, 0)
         putting = Put(_ADDRESS + f"{group.id}/{node}".encode(), address.encode())
         self._store.commit(Transaction((is_there,), (putting,)), timeout_s=timeout_s)
 
     def forget(self, id: str, node: str, *, timeout_s: float = TIMEOUT_S) -> None:  # noqa: A002
-        """A node has no files any more of a group that it keeps no longer."""
+        """Record that a node has deleted its files of a group that it has left."""
         key = _LEFT + id.encode()
         while (entry := self._store.get(key, timeout_s=timeout_s)) is not None:
             left = [one for one in json.loads(entry.value) if one != node]
@@ -168,26 +168,26 @@ class GroupRecords:
                 return
 
     def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KnownGroups:
-        """What is noted now."""
+        """Return the current group records."""
         return _known(self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
 
     def follow(self) -> Mirror[KnownGroups]:
-        """What is noted, and how that changes from now on."""
+        """Return a mirror that follows the group records as they change."""
         return Mirror(self._store, PREFIX, _known)
 
 
 def member_name(node: str, number: int) -> str:
-    """What a node is called in the clusters of its groups: another one that gets its name later is not the same."""
+    """Return a node's name within its groups. The number distinguishes it from a later node of the same name."""
     return f"{node}.{number}"
 
 
 def node_of_member(name: str) -> str:
-    """The node that is called so in a group's cluster."""
+    """Return the name of the node that a member of a group's cluster runs on."""
     return name.rpartition(".")[0]
 
 
 def no_such_group(name: str) -> ProgrammingError:
-    """The error for a name that no group has."""
+    """Return the error for an unknown group name."""
     return ProgrammingError(
         f'replication group "{name}" does not exist', sqlstate="42704", hint="SHOW GROUPS lists the groups."
     )

@@ -1,12 +1,12 @@
-"""The state behind our own coordination stores: a deterministic machine, commands in, results out.
+"""This module is the deterministic state machine of the built-in coordination stores.
 
-It is what Raft replicates (`raft_store.py`); `local_store.py` has one for itself.
+`raft_store.py` replicates it with Raft, and `local_store.py` has a private instance.
 
-Promises: the same commands in the same order give the same results, changes and snapshots, byte for byte, on every
-replica: nothing here reads a clock, a random source or the order of a hash table. A restored snapshot goes on exactly
-like the key space that it was taken of. Of the changes, the last HISTORY_CHANGES, or fewer if they are large, can be
-asked for.
-Leaves to others: threads (`watchable_keyspace.py`), telling time (see `leases.py`), durability (`raft/`).
+The same commands in the same order give byte-identical results, changes and snapshots on every replica, because nothing
+here depends on a clock, randomness or hash order. A restored snapshot behaves exactly like its original. The last
+HISTORY_CHANGES changes are retained, or fewer if they are large.
+
+See `watchable_keyspace.py` for thread safety, `leases.py` for time, and `raft/` for durability.
 """
 
 from __future__ import annotations
@@ -65,12 +65,12 @@ _Ordered = TypeVar("_Ordered", int, bytes)
 
 
 class KeySpace:
-    """Keys with revisions, leases and sessions. revision: the one before the first change."""
+    """A `KeySpace` holds keys with revisions, leases and sessions. Its first change follows `revision`."""
 
     def __init__(self, revision: int = 0) -> None:
         self.revision = revision
         self.compacted = revision
-        """The last revision whose change has been forgotten."""
+        """This is the last revision whose change has been dropped from the history."""
         self._entries: dict[bytes, KeyValue] = {}
         self._order: list[bytes] = []
         self._history: deque[Change] = deque()
@@ -79,7 +79,7 @@ class KeySpace:
         self._sessions = Sessions()
 
     def apply(self, command: bytes) -> bytes:
-        """Do a command of `commands.py`; its encoded result. Raises InternalError if it cannot be read."""
+        """Apply a command of `commands.py` and return its encoded result. Raises InternalError if it is unreadable."""
         action, retry = decode_command(command)
         if retry is None:
             return encode_result(self._do(action))
@@ -87,27 +87,27 @@ class KeySpace:
 
     @property
     def clock_ms(self) -> int:
-        """How much time all ticks have let pass."""
+        """Return the total time that ticks have added to the lease clock."""
         return self._leases.clock_ms
 
     def tick_due_ms(self) -> int | None:
-        """How much time may pass before the leases need a tick; None: there are none."""
+        """Return how much time may pass before the leases need a tick, or None if there are no leases."""
         return self._leases.tick_due_ms()
 
     def next_end_ms(self) -> int | None:
-        """When by the clock the first lease ends that has an end yet; None: there is none."""
+        """Return the earliest lease expiry on the lease clock, or None if no lease has an expiry yet."""
         return self._leases.next_end_ms()
 
     def get(self, key: bytes) -> KeyValue | None:
-        """A key, or None."""
+        """Return the entry for `key`, or None."""
         return self._entries.get(key)
 
     def list(self, prefix: bytes) -> Listing:
-        """All keys that begin with `prefix`."""
+        """Return all keys that begin with `prefix`."""
         return Listing(self.revision, self._under(prefix))
 
     def changes(self, prefix: bytes, from_revision: int) -> Iterable[Change]:
-        """What happened to keys that begin with `prefix`, at `from_revision` and later. Raises CompactedError."""
+        """Return the changes to keys under `prefix`, starting at `from_revision`. Raises CompactedError."""
         if from_revision <= self.compacted:
             raise CompactedError(
                 f"cannot watch from revision {from_revision}: revisions up to {self.compacted} have been "
@@ -124,7 +124,7 @@ class KeySpace:
         return reversed(found)
 
     def snapshot(self) -> bytes:
-        """All of it."""
+        """Serialize the whole key space."""
         history = [
             [change.revision, [[event.deleted, entry_fields(event.entry)] for event in change.events]]
             for change in self._history
@@ -143,7 +143,7 @@ class KeySpace:
 
     @classmethod
     def restore(cls, snapshot: bytes) -> KeySpace:
-        """What a snapshot was taken of. Raises InternalError if it cannot be read."""
+        """Rebuild a key space from a snapshot. Raises InternalError if it is unreadable."""
         try:
             fields = json.loads(snapshot)
             if fields["format"] != SNAPSHOT_FORMAT:
@@ -230,6 +230,7 @@ class KeySpace:
             change.events.append(Event(KeyValue(key, b"", 0, change.revision, 0), deleted=True))
 
     def _end(self, lease: int) -> bool:
+        """End a lease and delete its keys. Return whether it existed."""
         keys = self._leases.end(lease)
         if keys is None:
             return False
@@ -246,7 +247,7 @@ class KeySpace:
     def _remember(self, change: Change) -> None:
         self._history.append(change)
         self._history_bytes += _size(change)
-        # The last change stays, however large: whoever watches must be able to get it.
+        # The last change is retained however large it is, so that watchers can get it.
         while len(self._history) > 1 and (
             len(self._history) > HISTORY_CHANGES or self._history_bytes > HISTORY_BYTES
         ):
@@ -268,7 +269,7 @@ class KeySpace:
 
 @dataclass(slots=True)
 class _Changing:
-    """What is changed at a revision to come."""
+    """A `_Changing` collects the events of the next revision."""
 
     revision: int
     events: list[Event] = field(default_factory=list)

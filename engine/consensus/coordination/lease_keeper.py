@@ -1,10 +1,11 @@
-"""A lease that a thread keeps alive as long as its owner wants it: what a node holds everything by.
+"""This module renews a lease from a background thread. A node attaches everything that it owns to such a lease.
 
-Promises: while `is_alive()` is true, the lease lives in the store, so nobody else has what was held by it. It turns
-false before the store ends the lease, by this process's own clock, even if the store cannot be reached; it never turns
+While `is_alive()` is true, the lease exists in the store, so no other client owns what is attached to it. By this
+process's own clock, it turns false before the store expires the lease, even if the store is unreachable. It never turns
 true again.
-Leaves to others: what is held (`membership.py`). A process can stand still between `is_alive()` and
-what it does then; where that matters, the receiver must compare fencing tokens.
+
+`membership.py` attaches the keys. A process can stall between `is_alive()` and its next action. Where that matters, the
+receiver must compare fencing tokens.
 """
 
 from __future__ import annotations
@@ -19,27 +20,27 @@ from ...threads import start_thread
 from .store import Store
 
 _RENEWALS = 3
-"""How often a lease is kept alive within its time."""
+"""A lease is renewed this many times per TTL."""
 _TRUSTED = 0.9
-"""The part of its time for which a lease is relied upon: the store's clock may go faster than ours."""
+"""A lease is trusted for only this fraction of its TTL, because the store's clock may run faster than ours."""
 _RETRY_S = 0.05
 _LEAVE_S = 1.0
-"""How long who lets go of a lease waits for the store."""
+"""Closing a lease waits at most this long for the store."""
 
 
 _BOOT_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
 def since_boot_s() -> float:
-    """Seconds that go on while the machine sleeps, where the system can tell: the store's do."""
+    """Return monotonic seconds that include system suspend where possible, since the store's clock keeps running."""
     return time.clock_gettime(_BOOT_CLOCK)
 
 
 class KeptLease:
-    """A lease of `ttl_s` in a store. clock: seconds that never go back, nor stand still while the machine sleeps."""
+    """A `KeptLease` is renewed automatically. `clock` returns monotonic seconds that include system suspend."""
 
     def __init__(self, store: Store, ttl_s: float, *, clock: Callable[[], float] = since_boot_s) -> None:
-        """Grant it and begin to keep it alive. Raises StoreUnavailableError."""
+        """Acquire the lease and start renewing it. Raises StoreUnavailableError."""
         self._store = store
         self._clock = clock
         began_s = clock()
@@ -50,24 +51,24 @@ class KeptLease:
         self._lock = threading.Lock()
         self._over = False
         self._closing = threading.Event()
-        # A daemon: a program that forgets to close a lease ends all the same, and the lease with it.
+        # A daemon thread lets a program exit even if it forgets to close the lease, which then expires.
         self._thread = start_thread(self._keep, name=f"duckraft-lease-{self.id}", daemon=True)
 
     def is_alive(self) -> bool:
-        """Whether the lease can be relied upon right now."""
+        """Return whether the lease can be relied upon right now."""
         with self._lock:
             if self._clock() >= self._trusted_until_s:
                 self._over = True
             return not self._over
 
     def close(self) -> None:
-        """End the lease and all that is held by it, at once if the store can be reached. May be called twice."""
+        """Revoke the lease and its keys, immediately if the store is reachable. This is idempotent."""
         if self._closing.is_set():
             return
         self._closing.set()
         self._end()
         self._thread.join()
-        # If the store cannot be reached, or was closed before, the lease ends by itself.
+        # If the store is unreachable or already closed, the lease expires by itself.
         with suppress(OperationalError, InterfaceError):
             self._store.revoke(self.id, timeout_s=min(_LEAVE_S, self.ttl_s))
 
@@ -81,12 +82,12 @@ class KeptLease:
         while self.is_alive() and not self._closing.wait(self.ttl_s / _RENEWALS):
             try:
                 self._renew()
-            except Error:  # It is over, or the store is closed, or refuses this client.
+            except Error:  # The lease has expired, or the store is closed or rejects this client.
                 self._end()
                 return
 
     def _renew(self) -> None:
-        """Keep the lease alive, if the store can be reached before it is over.
+        """Renew the lease, if the store can be reached before it expires.
 
         Raises LeaseExpiredError, and InterfaceError if the store is closed.
         """
@@ -99,7 +100,7 @@ class KeptLease:
                     return
                 continue
             with self._lock:
-                # Whoever was told meanwhile that it is over must not hear anything else now.
+                # A lease that has meanwhile been reported as expired must stay expired.
                 if not self._over:
                     self._trusted_until_s = began_s + self.ttl_s * _TRUSTED
             return

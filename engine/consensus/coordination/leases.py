@@ -1,17 +1,16 @@
-"""Leases by a clock that is part of the commands, so that every replica ends them at the same place of the log.
+"""This module expires leases by a clock that commands advance, so all replicas do so at the same log position.
 
-A *keeper* (whoever leads) measures time and says by numbered ticks how much went by between two points: from when it
-saw its last tick applied until it said the next. Keepers have numbers, too, that grow with the term; a keeper that does
-not know what became of a tick goes on under the next number. Only the highest keeper counts, its first tick only takes
-over, and each of its ticks counts once. So no stretch of real time is counted twice, whoever else believes to be the
-keeper, and however late or often a tick comes; what passes while a tick is under way, or while nobody leads, is not
-counted.
+A *keeper* (the leader) measures time and proposes numbered ticks. A tick carries the time from when the keeper saw its
+previous tick applied until it proposed this one. Keepers also have numbers, which grow with the term. A keeper that
+does not know the outcome of a tick continues under the next number. Only the highest keeper counts, its first tick only
+takes over, and each of its ticks counts once. No interval is therefore counted twice, even with stale keepers or late
+or duplicated ticks. Time is not counted while a tick is in flight or there is no leader.
 
-A lease that was granted or kept alive runs from the next tick on that counts or takes over. From the one before it it
-would end too early: the owner may have spoken after that.
+The TTL of a granted or renewed lease starts at the next tick that counts or takes over. Starting at the previous tick
+would expire it too early, since the owner's request may have come later.
 
-Promises: the clock is never ahead of real time, as the keeper measures it. So a lease lives for its time at least.
-Leaves to others: measuring, and deleting the keys of leases that are over (`keyspace.py`).
+The clock is never ahead of real time as the keeper measures it, so a lease lives at least for its TTL. `keyspace.py`
+deletes the keys of expired leases.
 """
 
 from __future__ import annotations
@@ -23,19 +22,19 @@ from typing import Any
 from ...lazy import dataclass
 
 _TICKS = 5
-"""So many come within the time of a lease: it runs from the next one on."""
+"""This many ticks are due per TTL, because a TTL only starts at the next tick."""
 
 
 @dataclass(slots=True)
 class _Held:
     ttl_ms: int
     ends_ms: int | None
-    """By the clock; None: the next tick says."""
+    """The lease expires at this time on the lease clock. None means that the next tick sets it."""
     keys: set[bytes] = field(default_factory=set)
 
 
 class Leases:
-    """All leases that live, with their keys, and the clock."""
+    """`Leases` holds the live leases, their keys and the lease clock."""
 
     def __init__(self) -> None:
         self.clock_ms = 0
@@ -45,13 +44,13 @@ class Leases:
         self._held: dict[int, _Held] = {}
 
     def grant(self, ttl_ms: int) -> int:
-        """A new lease; its number was never used before."""
+        """Create a lease and return its ID, which has never been used before."""
         self._last += 1
         self._held[self._last] = _Held(ttl_ms, None)
         return self._last
 
     def renew(self, lease: int) -> bool:
-        """Whether the lease lives; it does for its whole time from now on."""
+        """Restart the TTL of a lease. Return whether the lease exists."""
         held = self._held.get(lease)
         if held is None:
             return False
@@ -59,29 +58,29 @@ class Leases:
         return True
 
     def end(self, lease: int) -> list[bytes] | None:
-        """Forget a lease; its keys in order, or None if there is no such lease."""
+        """Remove a lease and return its sorted keys, or None if it does not exist."""
         held = self._held.pop(lease, None)
         return None if held is None else sorted(held.keys)
 
     def has(self, lease: int) -> bool:
-        """Whether the lease lives."""
+        """Return whether the lease exists."""
         return lease in self._held
 
     def tick_due_ms(self) -> int | None:
-        """How much time may pass before the next tick, so that no lease lives much too long; None: none lives."""
+        """Return how soon the next tick is needed for leases to expire promptly, or None if there are no leases."""
         parts = [held.ttl_ms // _TICKS for held in self._held.values()]
         end_ms = self.next_end_ms()
         return min(parts if end_ms is None else [*parts, end_ms - self.clock_ms], default=None)
 
     def move(self, key: bytes, old: int, new: int) -> None:
-        """A key that ended with lease `old` ends with `new`; 0 is none."""
+        """Move a key from lease `old` to lease `new`, where 0 means no lease."""
         if old in self._held:
             self._held[old].keys.discard(key)
         if new:
             self._held[new].keys.add(key)
 
     def tick(self, keeper: int, number: int, elapsed_ms: int) -> list[int]:
-        """Let time pass. The leases that are over by now, in the order of their ends; they are not yet ended."""
+        """Advance the clock. Return the expired leases in order of expiry, without removing them."""
         if keeper == self._keeper and number == self._tick + 1:
             self.clock_ms += max(0, elapsed_ms)
         elif keeper <= self._keeper:
@@ -96,17 +95,17 @@ class Leases:
         return [lease for _, lease in sorted(over)]
 
     def next_end_ms(self) -> int | None:
-        """When by the clock the first lease ends, of those of which a tick has said; None: there is none."""
+        """Return the earliest expiry on the lease clock, or None if no tick has set one yet."""
         return min((held.ends_ms for held in self._held.values() if held.ends_ms is not None), default=None)
 
     def fields(self) -> list[object]:
-        """All of it but the keys, as JSON can hold it."""
+        """Return the state, except for the keys, as JSON-serializable values."""
         held = [[lease, each.ttl_ms, each.ends_ms] for lease, each in sorted(self._held.items())]
         return [self.clock_ms, self._keeper, self._tick, self._last, held]
 
     @classmethod
     def from_fields(cls, fields: list[Any], keys: Iterable[tuple[bytes, int]]) -> Leases:
-        """What `fields` was made of. keys: each key that has a lease, with its number."""
+        """Rebuild the leases from `fields`. `keys` pairs each leased key with its lease ID."""
         leases = cls()
         leases.clock_ms, leases._keeper, leases._tick, leases._last, held = fields
         leases._held = {lease: _Held(ttl_ms, ends_ms) for lease, ttl_ms, ends_ms in held}

@@ -1,6 +1,6 @@
-"""The coordination store of a database that is one process: a key space in memory, gone with the process.
+"""This module is the coordination store of a single-process database: a key space in memory.
 
-Promises: what `store.py` says but durability. Time is the process's own; leases end when somebody looks.
+It gives all guarantees of `store.py` except durability. It uses the process's clock, and expires leases on access.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ _KEEPER = 1
 
 
 class LocalStore(CommandStore):
-    """A store for the threads of this process.
+    """A `LocalStore` serves the threads of this process.
 
-    clock: seconds that never go back, for tests. revision: the one before the first change.
+    Tests can pass a monotonic `clock` in seconds. The first change follows `revision`.
     """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic, *, revision: int = 0) -> None:
         self._clock = clock
         self._told_s = clock()
-        """Up to when the key space has been told of time."""
+        """The key space's clock has been advanced up to this time."""
         self._ticks = 0
         self._key_space = WatchableKeySpace(self._advance, revision)
         self._closed = False
@@ -65,12 +65,12 @@ class LocalStore(CommandStore):
         with self._key_space.lock:
             self._advance()
             result = decode_result(self._key_space.apply(encode_command(action)))
-            # A lease runs from the tick after its grant.
+            # A lease's TTL starts at the tick after its grant.
             self._advance()
         return told(result, kind)
 
     def _advance(self) -> float:
-        """Tell the key space what time it is; the seconds until a lease ends."""
+        """Advance the key space's clock, and return the seconds until the next lease expires."""
         if self._closed:
             raise InterfaceError("the coordination store is closed")
         with self._key_space.lock:

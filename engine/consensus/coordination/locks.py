@@ -1,12 +1,12 @@
-"""Locks with a time to live. The coordination store keeps them, so that they outlive sessions, nodes and failovers.
+"""This module implements locks with a TTL. They are in the coordination store, and so outlive sessions, nodes and
+failovers.
 
-Whoever takes one gets a *token*, which is higher than those of all who had the lock before: what the lock is for can
-refuse a former owner who does not know yet that it is another's (a fencing token). The token names the lock for
-renewing and releasing it, from anywhere. It is no secret: tokens are consecutive numbers.
+Acquiring a lock yields a fencing *token* that is higher than those of all earlier owners, so the protected resource can
+reject a stale owner. The token also identifies the lock for renewal and release, from anywhere. It is no secret, since
+tokens are consecutive numbers.
 
-Promises: a lock has one owner at a time, and lives for at least its time. The store's clock counts.
-Leaves to others: waiting for a lock, who may use a token, and locks without a time to live
-(`duckraft.engine.admin.coordination`).
+A lock has one owner at a time, and lives at least for its TTL by the store's clock.
+`duckraft.engine.admin.coordination` handles waiting, permission to use a token, and locks without a TTL.
 """
 
 from __future__ import annotations
@@ -24,9 +24,10 @@ PREFIX = b"locks/"
 
 @dataclass(frozen=True, slots=True)
 class LeasedLock:
-    """A lock that somebody has. owner: for people. since: when it was taken, in seconds since 1970.
+    """A `LeasedLock` describes a held lock. `owner` is for display, and `since` is the Unix time of acquisition.
 
-    role: the identity of the role that took it; empty for no user, None if an earlier version took it.
+    `role` identifies the role that acquired it. It is empty if there was no user, and None if an earlier version
+    acquired it.
     """
 
     name: str
@@ -41,12 +42,12 @@ class LeasedLock:
 def take(
     store: Store, name: str, owner: str, ttl_s: float, since: float, role: str = ""
 ) -> LeasedLock | None:
-    """A lock that nobody has; None if somebody does. Raises StoreUnavailableError."""
+    """Acquire a lock, or return None if it is already held. Raises StoreUnavailableError."""
     return _put(store, name, owner, ttl_s, since, role, absent(_key(name)))
 
 
 def renew(store: Store, name: str, token: int, ttl_s: float) -> LeasedLock | None:
-    """Have a lock live for `ttl_s` from now on; None if it has this token no more. Raises StoreUnavailableError."""
+    """Extend a lock to `ttl_s` from now, or return None if the token is stale. Raises StoreUnavailableError."""
     held = holder(store, name)
     if held is None or held.token != token:
         return None
@@ -55,7 +56,7 @@ def renew(store: Store, name: str, token: int, ttl_s: float) -> LeasedLock | Non
 
 
 def give_back(store: Store, name: str, token: int) -> bool:
-    """End a lock; whether it still had this token. Raises StoreUnavailableError."""
+    """Release a lock, and return whether the token was still valid. Raises StoreUnavailableError."""
     held = holder(store, name)
     if held is None or held.token != token:
         return False
@@ -64,13 +65,13 @@ def give_back(store: Store, name: str, token: int) -> bool:
 
 
 def holder(store: Store, name: str, *, serializable: bool = False) -> LeasedLock | None:
-    """The lock, if somebody has it. serializable: as in `Store.get`. Raises StoreUnavailableError."""
+    """Return the lock, or None if it is free. See `Store.get` for `serializable`. Raises StoreUnavailableError."""
     entry = store.get(_key(name), serializable=serializable)
     return None if entry is None else _lock(entry)
 
 
 def held_locks(store: Store) -> list[LeasedLock]:
-    """All locks that somebody has, by name, as far as this process has heard."""
+    """Return all held locks, ordered by name. The result may be stale."""
     return [_lock(entry) for entry in store.list(PREFIX, serializable=True).entries]
 
 
@@ -90,7 +91,7 @@ def _put(
         outcome = store.commit(Transaction((condition,), (Put(_key(name), value, lease.id),)))
     except BaseException:
         with suppress(Error):
-            store.revoke(lease.id)  # Nobody knows whether the lock was taken.
+            store.revoke(lease.id)  # It is unknown whether the lock was acquired.
         raise
     if not outcome.succeeded:
         store.revoke(lease.id)

@@ -1,11 +1,11 @@
-"""The members of a cluster: which nodes belong to it, what is known of them, and which of them are there now.
+"""This module records the members of a cluster, and which of them are alive.
 
-A member's record stays when its node is down: it belongs to the cluster until it is removed. That a node is there is a
-key of its own under the node's lease, so it goes when the node does.
+A member's record stays while its node is down, until the member is removed. Presence is a separate key under the node's
+lease, so it disappears with the node.
 
-Promises: a name belongs to one node, told by its id, for as long as the record is there; another node cannot take it,
-nor say that it is there in its place. Changes of a record are made only to what the caller has seen.
-Leaves to others: when a node counts as failed (a lease is one signal of several), and what follows from it.
+While a record exists, its name belongs to one node ID. No other node can take the name or announce itself under it.
+Records are updated by compare-and-swap. Failure detection, for which a lease is one of several signals, is handled
+elsewhere.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _LAST_NUMBER = PREFIX + b"last-number"
 
 
 class MemberState(Enum):
-    """What a member is to do. DRAINING: it serves what it has until that is elsewhere, and gets nothing new."""
+    """A member is ACTIVE or DRAINING. A draining member serves its data until that has moved, and gets no more."""
 
     ACTIVE = "active"
     DRAINING = "draining"
@@ -45,11 +45,10 @@ class MemberState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the cluster.
+    """A `Member` is the record of one node of the cluster.
 
-    id: of the node's data directory, so that a node with another's name or directory is told. address: where other
-    nodes reach it. zone: where it stands, empty if that is not said. number: given to it when it joins, from 1;
-    no other node ever gets it.
+    `id` identifies the node's data directory, to detect a node that uses another's name or directory. Other nodes reach
+    it at `address`. `zone` is empty if unspecified. `number` is assigned on joining, starts at 1, and is never reused.
     """
 
     name: str
@@ -62,7 +61,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Presence:
-    """A member, and whether it is there: whether its lease lives. incarnation: grows each time it comes back."""
+    """A `Presence` says whether a member's lease is alive. `incarnation` grows each time the member comes back."""
 
     member: Member
     is_present: bool
@@ -70,15 +69,15 @@ class Presence:
 
 
 class Membership:
-    """The members, in a store."""
+    """`Membership` reads and writes the member records in a store."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
 
     def join(self, member: Member, *, timeout_s: float = TIMEOUT_S) -> Member:
-        """Become a member, or one with a new address or zone; the record, whose state may be an older one.
+        """Add a member, or update its address and zone. Return the record, which keeps any existing state.
 
-        Raises OperationalError (42710) if the name is another node's; StoreUnavailableError.
+        Raises OperationalError (42710) if the name belongs to another node, and StoreUnavailableError.
         """
         key = _RECORD + member.name.encode()
         while True:
@@ -93,7 +92,7 @@ class Membership:
                 return record
 
     def update(self, member: Member, *, timeout_s: float = TIMEOUT_S) -> Member:
-        """Have another address or zone; the record. Raises as `join`, and also if the member was removed."""
+        """Update a member's address and zone, and return the record. Raises like `join`, also if it was removed."""
         key = _RECORD + member.name.encode()
         while True:
             entry = self.store.get(key, timeout_s=timeout_s)
@@ -105,10 +104,10 @@ class Membership:
                 return record
 
     def announce(self, member: Member, lease: KeptLease, *, timeout_s: float = TIMEOUT_S) -> int:
-        """Say that a member is there, for as long as the lease lives; the incarnation.
+        """Mark a member as present while the lease lives, and return its incarnation.
 
-        Raises OperationalError (42710) if the member was removed or the name is another node's; LeaseExpiredError;
-        StoreUnavailableError.
+        Raises OperationalError (42710) if the member was removed or the name belongs to another node, LeaseExpiredError
+        and StoreUnavailableError.
         """
         key = _RECORD + member.name.encode()
         while True:
@@ -121,7 +120,7 @@ class Membership:
                 return outcome.revision
 
     def set_state(self, name: str, state: MemberState, *, timeout_s: float = TIMEOUT_S) -> Member:
-        """Change what a member is to do. Raises ProgrammingError (42704) if there is none; StoreUnavailableError."""
+        """Set a member's state. Raises ProgrammingError (42704) if it does not exist, and StoreUnavailableError."""
         key = _RECORD + name.encode()
         while True:
             entry = self.store.get(key, timeout_s=timeout_s)
@@ -132,9 +131,9 @@ class Membership:
                 return changed
 
     def remove(self, name: str, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Have a node belong to the cluster no longer. It cannot announce itself again unless it joins.
+        """Remove a node from the cluster. It cannot announce itself again unless it rejoins.
 
-        Raises ProgrammingError (42704) if there is none; StoreUnavailableError.
+        Raises ProgrammingError (42704) if it does not exist, and StoreUnavailableError.
         """
         deletes = (Delete(_RECORD + name.encode()), Delete(_PRESENT + name.encode()))
         outcome = self.store.commit(Transaction(then=deletes), timeout_s=timeout_s)
@@ -142,15 +141,15 @@ class Membership:
             raise _no_such_member(name)
 
     def members(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> tuple[Presence, ...]:
-        """All members by name. Raises StoreUnavailableError."""
+        """Return all members, ordered by name. Raises StoreUnavailableError."""
         return _presences(self.store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
 
     def follow(self) -> Mirror[tuple[Presence, ...]]:
-        """All members by name, and how they change from now on. Raises StoreUnavailableError."""
+        """Return a mirror that follows the members, ordered by name. Raises StoreUnavailableError."""
         return Mirror(self.store, PREFIX, _presences)
 
     def _replace(self, entry: KeyValue, record: Member, timeout_s: float) -> bool:
-        """Write a record over the one that was read; False if that has changed."""
+        """Overwrite the record that was read as `entry`. Return False if it has changed since."""
         transaction = Transaction((unchanged(entry),), (_put(record),))
         return self.store.commit(transaction, timeout_s=timeout_s).succeeded
 

@@ -1,8 +1,7 @@
-"""Something that is kept in several keys of the store, followed as it changes.
+"""This module follows a value that is stored in several keys of the coordination store.
 
-Promises: `value` is made of what the store had at one revision, and that only grows; it does not stay behind for ever,
-whatever the store forgets.
-Leaves to others: what the keys mean.
+`value` always reflects a single revision, which only grows. It eventually catches up, even if the store compacts its
+history.
 """
 
 from __future__ import annotations
@@ -17,9 +16,9 @@ _Value = TypeVar("_Value")
 
 
 class Mirror(Generic[_Value]):
-    """A copy of the keys under a prefix. One thread uses it; any may close it.
+    """A `Mirror` is a local copy of the keys under a prefix. One thread uses it, and any thread may close it.
 
-    read: makes of the keys, in any order, what they mean.
+    `read` decodes the keys, given in any order, into the value.
     """
 
     def __init__(
@@ -40,15 +39,15 @@ class Mirror(Generic[_Value]):
 
     @property
     def value(self) -> _Value:
-        """What the keys mean, as far as is known."""
+        """Return the value decoded from the local copy of the keys."""
         return self._read(self._entries.values())
 
     def poll(self, timeout_s: float) -> bool:
-        """Wait for one change and follow it; whether there was one. Raises StoreUnavailableError."""
+        """Wait for one change and apply it. Return whether there was one. Raises StoreUnavailableError."""
         try:
             change = self._watch.poll(timeout_s)
         except CompactedError:
-            # If this fails, the old watch is still there to say so again at the next call.
+            # If this fails, the old watch remains and raises CompactedError again on the next call.
             watch = self._begin(TIMEOUT_S)
             self._watch.close()
             self._watch = watch
@@ -65,7 +64,7 @@ class Mirror(Generic[_Value]):
         return True
 
     def close(self) -> None:
-        """End the watch; a thread that polls comes back."""
+        """Close the watch, which wakes a polling thread."""
         self._closed = True
         self._watch.close()
 

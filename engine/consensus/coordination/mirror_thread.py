@@ -1,8 +1,7 @@
-"""A mirror that a thread keeps up to date, for somebody who wants to be told of every change.
+"""This module keeps a mirror up to date in a thread, and reports its changes to a callback.
 
-Promises: who is told hears the value as it is at first, and the latest one after changes, however long the store was
-away meanwhile.
-Leaves to others: what the keys mean, and what follows from them.
+The callback gets the initial value, and the latest value after changes, however long the store was unavailable in
+between.
 """
 
 from __future__ import annotations
@@ -25,9 +24,9 @@ log = logging.getLogger("duckraft.coordination")
 
 
 class KeptMirror(Generic[_Value]):
-    """From the moment it is made, until `close`.
+    """A `KeptMirror` follows a mirror from its creation until `close`.
 
-    begin: makes the mirror. take: told the value, by the thread. If it raises errors.Error, it is told again.
+    `begin` creates the mirror. The thread calls `take` with the value, and retries if it raises errors.Error.
     """
 
     def __init__(
@@ -40,7 +39,7 @@ class KeptMirror(Generic[_Value]):
         self._thread = start_thread(self._run, name=f"duckraft-{name}", daemon=True)
 
     def close(self) -> None:
-        """Nothing more is told when this returns. Closing twice is fine."""
+        """Stop the thread. No callback runs after this returns. This is idempotent."""
         self._closing.set()
         if self._mirror is not None:
             self._mirror.close()
@@ -53,15 +52,15 @@ class KeptMirror(Generic[_Value]):
                 if self._mirror is None:
                     self._mirror = self._begin()
                 while not self._closing.is_set() and self._mirror.poll(0 if is_owed else _POLL_S):
-                    is_owed = True  # What comes together is told together.
+                    is_owed = True  # Changes that arrive together are reported in one call.
                 if is_owed:
                     self._take(self._mirror.value)
                     is_owed = False
             except InterfaceError:  # The store is closed.
                 break
-            except Error:  # Whoever needs the store now is told why it cannot be used.
+            except Error:  # Callers that need the store get the error themselves.
                 self._closing.wait(_PAUSE_S)
-            except Exception:  # Such as for a value of a newer version: the next one may be better.
+            except Exception:  # For example, a newer version wrote the value. The next value may be usable.
                 log.exception("could not process a change in the coordination store")
                 is_owed = False
         if self._mirror is not None:

@@ -1,8 +1,7 @@
-"""The move of a group's replicas that the cluster has begun by itself, noted for as long as it lasts.
+"""This module records the automatic replica move that is in progress.
 
-Meanwhile the group has its old nodes and its new ones, and nothing else tells which of them are to stay.
-All functions raise StoreUnavailableError.
-Leaves to others: making it (`duckraft.proxy.node.balancer`).
+During a move the group has both its old and its new nodes, and only this record says which are to stay.
+`duckraft.proxy.node.balancer` performs the move. All functions raise StoreUnavailableError.
 """
 
 from __future__ import annotations
@@ -19,16 +18,16 @@ _KEY = b"balancing/move"
 
 
 def begin_move(store: Store, move: Move) -> None:
-    """Note it, in the place of any other."""
+    """Record a move as in progress, replacing any other."""
     store.put(_KEY, json.dumps(asdict(move)).encode())
 
 
 def begun_move(store: Store) -> Move | None:
-    """The one that is noted."""
+    """Return the move in progress, or None."""
     entry = store.get(_KEY)
     return None if entry is None else msgspec.json.decode(entry.value, type=Move)
 
 
 def end_move(store: Store) -> None:
-    """None is noted from now on."""
+    """Delete the record of the move in progress."""
     store.commit(Transaction(then=(Delete(_KEY),)))

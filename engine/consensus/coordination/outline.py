@@ -1,11 +1,11 @@
-"""What of a cluster belongs to its database, and is not in it: its settings, and which groups it has.
+"""An *outline* holds the cluster state that belongs to a database but is stored outside it: settings and groups.
 
-Nothing in it names a node, so a restored cluster may have any. It lies in the directory of a restored database:
+It names no node, so a cluster can be restored onto any nodes. The directory of a restored database contains:
 
-    cluster.json                    the outline, beside the database's own files; or, if groups keep tables, beside
-    home/, groups/<id>/             the database that has the catalog, and that of each such group
+    cluster.json            the outline, next to the database's files or, if groups store tables, next to
+    home/, groups/<id>/     the database of the metadata group, and that of each such group
 
-Leaves to others: archiving it (`backup/outlines.py`), founding a cluster by it (`duckraft.proxy.node.founding`).
+`backup/outlines.py` archives it, and `duckraft.proxy.node.founding` bootstraps a cluster from it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ OUTLINE_NAME, HOME_NAME, GROUPS_NAME = "cluster.json", "home", "groups"
 
 @dataclass(frozen=True, slots=True)
 class GroupOutline:
-    """id: tells it from earlier groups of its name. replicas: how many nodes keep it. is_formed: as `Group` has it."""
+    """A `GroupOutline` describes a `Group` by its replica count. `id` distinguishes groups of the same name."""
 
     name: str
     id: str
@@ -35,18 +35,18 @@ class GroupOutline:
 
 @dataclass(frozen=True, slots=True)
 class Outline:
-    """settings: those of SET CLUSTER that were set."""
+    """An `Outline` holds the groups, and the settings that were changed with SET CLUSTER."""
 
     settings: Mapping[str, str] = field(default_factory=dict[str, str])
     groups: tuple[GroupOutline, ...] = ()
 
     def encoded(self) -> bytes:
-        """As it is kept."""
+        """Serialize the outline for storage."""
         return json.dumps({"format": FORMAT, **asdict(self)}, indent=2).encode() + b"\n"
 
     @classmethod
     def decoded(cls, data: bytes, what: str) -> Outline:
-        """what: where the bytes are from. Raises LogDamagedError."""
+        """Parse an outline. `what` names the source for error messages. Raises LogDamagedError."""
         try:
             told = json.loads(data)
             if told["format"] != FORMAT:
@@ -63,7 +63,7 @@ class Outline:
 
     @classmethod
     def in_directory(cls, path: Path) -> Outline:
-        """That of a restored database; an empty one for any other. Raises errors.Error."""
+        """Return the outline of a restored database, or an empty one for any other. Raises errors.Error."""
         file = path / OUTLINE_NAME
         try:
             return cls.decoded(file.read_bytes(), str(file))
@@ -74,10 +74,10 @@ class Outline:
 
 
 def home_in(path: Path) -> Path:
-    """The database that has the catalog, in the directory of a restored one, or of any other."""
+    """Return the directory of the database that holds the catalog, whether or not `path` was restored."""
     return path / HOME_NAME if (path / OUTLINE_NAME).exists() and (path / HOME_NAME).exists() else path
 
 
 def group_in(path: Path, group: GroupOutline) -> Path:
-    """Where the database of a group is in the directory of a restored one, if it keeps tables."""
+    """Return a group's directory within a restored database. It exists only if the group stores tables."""
     return path / GROUPS_NAME / group.id

@@ -1,7 +1,7 @@
-"""Which cluster the keys of a store are of, where several could use the same ones by mistake.
+"""This module records which cluster owns a store's keys, in case several use the same keys by mistake.
 
-Promises: keys belong to one cluster for good. Who founds it and is interrupted gets the same one the next time.
-Leaves to others: keeping clusters apart that are configured well, which the store's namespace does.
+Keys belong to one cluster permanently. A founder that is interrupted gets the same cluster ID on its next attempt.
+Correctly configured clusters are separated by the store's namespace.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ KEY = b"cluster"
 
 
 def claim(store: Store, founder: str, *, timeout_s: float = TIMEOUT_S) -> str:
-    """Take the keys for a new cluster; its id. founder: the id of the node that founds it.
+    """Claim the keys for a new cluster and return its ID. `founder` is the ID of the bootstrapping node.
 
-    Raises ProgrammingError (22023) if they are another cluster's; StoreUnavailableError.
+    Raises ProgrammingError (22023) if they belong to another cluster, and StoreUnavailableError.
     """
     new = {"cluster": secrets.token_hex(16), "founder": founder}
     claiming = Transaction((absent(KEY),), (Put(KEY, json.dumps(new).encode()),), (Get(KEY),))
@@ -38,25 +38,25 @@ def claim(store: Store, founder: str, *, timeout_s: float = TIMEOUT_S) -> str:
 
 
 def owner(store: Store, *, timeout_s: float = TIMEOUT_S) -> str | None:
-    """The id of the cluster that the keys are of, if one has claimed them. Raises StoreUnavailableError."""
+    """Return the ID of the cluster that has claimed the keys, or None. Raises StoreUnavailableError."""
     entry = store.get(KEY, timeout_s=timeout_s)
     return cluster_of([] if entry is None else [entry])
 
 
 def cluster_of(entries: Iterable[KeyValue]) -> str | None:
-    """The same, by the keys as they were read."""
+    """Return the ID of the owning cluster according to `entries`, or None."""
     found = _fields(entries)
     return None if found is None else str(found["cluster"])
 
 
 def times_put_back(entries: Iterable[KeyValue]) -> int:
-    """How often the store has lost these keys, and was given them again."""
+    """Return how many times these keys were restored after the store had lost them."""
     found = _fields(entries)
     return 0 if found is None else int(found.get("times_put_back", 0))
 
 
 def once_more(owner: KeyValue) -> Put:
-    """What gives the store the key of the owner again."""
+    """Return the write that restores the owner key and increments its restore count."""
     value = {**json.loads(owner.value), "times_put_back": times_put_back([owner]) + 1}
     return Put(KEY, json.dumps(value).encode())
 

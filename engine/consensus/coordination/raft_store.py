@@ -1,13 +1,12 @@
-"""The coordination store that a cluster brings along: a key space that Raft replicates, read and changed at any node.
+"""This module is a cluster's built-in coordination store: a Raft-replicated key space, usable from any node.
 
-Changes are proposed to Raft with a session and a number (`sessions.py`): a proposal that may be lost is sent again, and
-has one effect all the same. Reads wait until this node's key space shows all that was committed when they were asked
-for (ReadIndex). Watches, and reads that may be stale, are answered from it at once.
+Writes are proposed with a session and a sequence number (`sessions.py`), so a retried proposal takes effect once. Reads
+wait until the local key space has applied everything that was committed when they began (ReadIndex). Watches and stale
+reads are answered immediately. While the node is the leader, a thread of its store measures time for the leases
+(`leases.py`).
 
-Whoever leads measures time for the leases (`leases.py`): a thread of each store looks whether its node does.
-
-Promises: what `store.py` says. Without a leader for NO_LEADER_S, calls are refused at once, until there is one again.
-Leaves to others: consensus (`raft/`), bringing its messages to the other nodes, and the life of the node.
+The guarantees are those of `store.py`. After NO_LEADER_S without a leader, calls fail immediately until there is one
+again. Consensus (`raft/`), message transport and the node's lifecycle are handled elsewhere.
 """
 
 from __future__ import annotations
@@ -45,13 +44,13 @@ from .store import (
 from .watchable_keyspace import WatchableKeySpace
 
 NO_LEADER_S = 2.0
-"""Elections take less by far, if enough nodes are there."""
+"""An election takes far less than this if a quorum is available."""
 TICK_S, TICK_MAX_S = 0.2, 1.0
-"""Time is told to the leases when they need it, within these bounds: every node writes each tick to its disk."""
+"""Leases get a tick only when they need one, within these bounds, because every node writes each tick to disk."""
 _ATTEMPT_S = 0.5
-"""After how long without an answer a request is sent again."""
+"""A request is retried after this long without a response."""
 _PAUSE_S = 0.02
-"""Between requests that were refused at once, as they are while leaders change."""
+"""A request that was rejected immediately, as during a leader change, is retried after this pause."""
 
 _ATTEMPT_BITS = 32
 
@@ -59,23 +58,23 @@ _Answer = TypeVar("_Answer")
 
 
 class Consensus(Protocol):
-    """What a store needs of a Raft node whose state machine is its key space (`raft/node.py`)."""
+    """`Consensus` is the store's interface to the Raft node (`raft/node.py`) that replicates its key space."""
 
     def propose(self, command: bytes, timeout_s: float) -> Future[bytes]:
-        """Have a command applied; what this node's key space answered. Ends with StoreUnavailableError otherwise."""
+        """Propose a command. The future yields the local key space's result, or StoreUnavailableError."""
         ...
 
     def read_barrier(self, timeout_s: float) -> Future[bytes]:
-        """Wait until this node's key space shows all that was committed by now. Ends as `propose`."""
+        """Return a future that completes once all current commits are applied locally. It fails like `propose`."""
         ...
 
     def status(self) -> Status:
-        """What role it has, and who leads, as far as it knows."""
+        """Return the node's role and the leader that it knows of."""
         ...
 
 
 class RaftStore(CommandStore):
-    """A store at one node of a cluster. key_space: what `node`, which outlives the store, applies commands to."""
+    """A `RaftStore` is the store on one node. `node` applies commands to `key_space`, and outlives the store."""
 
     def __init__(self, node: Consensus, key_space: WatchableKeySpace) -> None:
         self._node = node
@@ -83,7 +82,7 @@ class RaftStore(CommandStore):
         self._session = _Session()
         self._leader_known_s = time.monotonic()
         self._closing = threading.Event()
-        # A daemon: a program that forgets to close a store ends all the same.
+        # A daemon thread lets a program exit even if it forgets to close the store.
         self._thread = start_thread(self._tell_time, name="duckraft-store-clock", daemon=True)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
@@ -112,8 +111,8 @@ class RaftStore(CommandStore):
             command = encode_command(action, Retry(session, sequence, done_below))
             result = self._propose(command, deadline)
         if isinstance(result, Refused) and result.session:
-            # So many have opened sessions since this one was used that it is forgotten, and what became of the command
-            # with it. The next command opens another.
+            # Newer sessions have evicted this one, and with it the command's outcome. The next command opens a new
+            # session.
             self._session.forget(session)
             raise _no_answer("the session has expired", outcome_known=False)
         return told(result, kind)
@@ -129,7 +128,10 @@ class RaftStore(CommandStore):
         self._retry(self._node.read_barrier, time.monotonic() + timeout_s)
 
     def _retry(self, ask: Callable[[float], Future[_Answer]], deadline: float) -> _Answer:
-        """What the node answers, at last. Raises StoreUnavailableError; its outcome is known if all attempts' are."""
+        """Retry `ask` until it succeeds.
+
+        Raises StoreUnavailableError, whose outcome is known only if that of every attempt is.
+        """
         outcome_known = True
         reason = "timed out before the first attempt"
         while (remaining_s := deadline - time.monotonic()) > 0:
@@ -147,7 +149,7 @@ class RaftStore(CommandStore):
         raise _no_answer(reason, outcome_known=outcome_known)
 
     def _tell_time(self) -> None:
-        """Tell the leases how much time passes while this node leads."""
+        """Propose ticks that advance the lease clock while this node is the leader."""
         attempt = number = 0
         from_s: float | None = None
         while not self._closing.wait(TICK_MAX_S if self._node.status().is_quiescent else TICK_S):
@@ -165,19 +167,19 @@ class RaftStore(CommandStore):
                 attempt, number = attempt + 1, 0
             else:
                 elapsed_ms, number = int((time.monotonic() - from_s) * 1000), number + 1
-            # Of each term there is one leader, so no two keepers have the same number.
+            # Each term has one leader, so no two keepers have the same number.
             tick = Tick(status.term << _ATTEMPT_BITS | attempt, number, elapsed_ms)
             try:
                 self._node.propose(encode_command(tick), _ATTEMPT_S).result()
             except StoreUnavailableError:
                 from_s = None
             else:
-                # What passed while the tick was under way is not counted.
+                # The time for which the tick was in flight is not counted.
                 from_s = time.monotonic()
 
 
 class _Session:
-    """The session of one store: its number, and which of its commands are under way."""
+    """A `_Session` tracks a store's session number and its commands in flight."""
 
     def __init__(self) -> None:
         self.number = 0
@@ -186,7 +188,7 @@ class _Session:
         self._under_way: set[int] = set()
 
     def begin(self, number: int) -> int:
-        """Use this session, unless another thread has begun one; the number of the one to use."""
+        """Adopt this session unless another thread has opened one. Return the number of the session to use."""
         with self._lock:
             self.number = self.number or number
             return self.number
@@ -199,7 +201,7 @@ class _Session:
 
     @contextmanager
     def command(self) -> Iterator[tuple[int, int]]:
-        """A command is under way in here: its sequence, and below which no other is."""
+        """Mark a command as in flight. Yield its sequence number and the lowest one in flight."""
         with self._lock:
             sequence = self._next
             self._next += 1

@@ -1,13 +1,12 @@
-"""Commands that are sent again are done once: the results of each client's last commands are kept for its retries.
+"""This module deduplicates retried commands by caching the results of each client's recent commands.
 
-A client opens a session and numbers its commands. Each says below which number the client has all results; those are
-forgotten. A command whose result is kept is not done again; one that is older is a straggler of a network that nobody
-waits for. A session that was forgotten (only as many are kept as SESSIONS_MAX, the latest used) refuses all of
-its commands: whether it did one of them is not known any more.
+A client opens a session and numbers its commands. Each command acknowledges all results below some number, which are
+then dropped. A command with a cached result is not executed again, and an older one is a delayed message that no client
+waits for. Only the SESSIONS_MAX most recently used sessions are retained. An evicted session rejects all commands,
+since it is no longer known which were executed.
 
-Promises: a command of a session is done at most once, however often it comes. The table depends on nothing but the
-commands and their order.
-Leaves to others: doing them (`keyspace.py`), opening another session when one is refused (`raft_store.py`).
+A session's command is thus executed at most once. The table depends only on the commands and their order. `keyspace.py`
+executes them, and `raft_store.py` opens a new session after a rejection.
 """
 
 from __future__ import annotations
@@ -29,14 +28,14 @@ class _Session:
 
 
 class Sessions:
-    """All sessions, those used last at the end."""
+    """`Sessions` holds all client sessions, the most recently used last."""
 
     def __init__(self) -> None:
         self._last = 0
         self._sessions: dict[int, _Session] = {}
 
     def open(self) -> int:
-        """A new session; its number was never used before."""
+        """Open a session and return its number, which has never been used before."""
         self._last += 1
         self._sessions[self._last] = _Session()
         if len(self._sessions) > SESSIONS_MAX:
@@ -44,7 +43,7 @@ class Sessions:
         return self._last
 
     def once(self, retry: Retry, do: Callable[[], bytes]) -> bytes:
-        """The result of a command: what is kept, or what `do` tells now."""
+        """Return the cached result of a command, or call `do` and cache its result."""
         session = self._sessions.pop(retry.session, None)
         if session is None:
             return encode_result(Refused(session=retry.session))
@@ -61,7 +60,7 @@ class Sessions:
         return session.results[retry.sequence]
 
     def fields(self) -> list[object]:
-        """All of it, as JSON can hold it."""
+        """Return the state as JSON-serializable values."""
         sessions = [
             [
                 number,
@@ -74,7 +73,7 @@ class Sessions:
 
     @classmethod
     def from_fields(cls, fields: list[Any]) -> Sessions:
-        """What `fields` was made of."""
+        """Rebuild the sessions from `fields`."""
         table = cls()
         table._last, sessions = fields
         for number, done_below, results in sessions:

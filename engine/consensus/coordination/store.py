@@ -1,24 +1,22 @@
-"""The coordination store: what every implementation of it promises. The semantics are etcd's.
+"""This module defines the interface of the coordination store, which has etcd's semantics.
 
-A store holds a few thousand small values under keys of bytes. Each transaction that changes anything makes a new
-*revision*, a number that only grows. What a key was last changed at is its `mod_revision`, so that "change this unless
-somebody else has" is a comparison with it. A *lease* is a time to live that keys may share: when nobody keeps it alive,
-they are deleted. A *watch* tells every change under a prefix, in order.
+A store holds a few thousand small values under byte keys. Each transaction that writes anything creates a new, higher
+*revision*. A key's `mod_revision` is the revision of its last write, which compare-and-swap tests. A *lease* is a TTL
+that keys may share: they are deleted unless it is renewed. A *watch* delivers every change under a prefix, in order.
 
-Promises, of every store:
-- What `get`, `list` and `commit` tell is linearizable: it includes whatever was committed before the call began. With
-  `serializable=True` a read may be stale, and is answered without a quorum.
-- A change whose call returned is durable, unless the store says that it keeps nothing (`local_store.py`).
-- A call ends within about `timeout_s`. It raises StoreUnavailableError if the store cannot be reached or has no quorum;
-  with `outcome_known=False` if a change was sent all the same, and `outcome_known=True` only if it was not made and
-  never will be.
-- A watch tells each change once, all events of one transaction together, without a gap.
-- A lease lives for at least its time to live after the last call of `keep_alive` that succeeded *began*. Time in which
-  the store has no leader does not count.
-- All methods may be called by several threads at once.
+Every store guarantees the following:
+- `get`, `list` and `commit` are linearizable: they see everything committed before the call began. With
+  `serializable=True` a read needs no quorum, and may be stale.
+- A write is durable once its call returns, except in `local_store.py`.
+- A call ends within about `timeout_s`. It raises StoreUnavailableError if the store is unreachable or has no quorum.
+  `outcome_known` is False if a write was sent, and True only if it was not applied and never will be.
+- A watch delivers each change once and without gaps, with all events of a transaction together.
+- A lease lives at least for its TTL after the *start* of the last successful `keep_alive`. Time without a leader does
+  not count.
+- All methods are thread-safe.
 
-Not promised: that revisions are consecutive. Others may share the store.
-Leaves to others: what the keys mean (`locks.py`, `configuration.py`, `membership.py`).
+Revisions need not be consecutive, because other applications may share the store. `locks.py`, `configuration.py` and
+`membership.py` define what the keys mean.
 """
 
 from __future__ import annotations
@@ -31,22 +29,22 @@ from ...errors import LeaseExpiredError, ProgrammingError
 from ...lazy import dataclass
 
 TIMEOUT_S = 5.0
-"""How long a call may take if it is not said."""
+"""This is the default timeout of a call."""
 
 KEY_BYTES_MAX = 1024
 OPERATIONS_MAX = 128
-"""How many comparisons, and how many operations of one branch, a transaction may have. etcd's default, too."""
+"""A transaction may have this many comparisons, and this many operations per branch, as in etcd by default."""
 TRANSACTION_BYTES_MAX = 1024 * 1024
-"""Of all keys and values of a transaction. etcd takes 1.5 MiB by default, with what goes around them."""
+"""This limits the keys and values of a transaction. etcd accepts 1.5 MiB by default, including overhead."""
 TTL_MAX_S = 24 * 3600.0
 
 
 @dataclass(frozen=True, slots=True)
 class KeyValue:
-    """A key as the store has it.
+    """A `KeyValue` is a stored key with its value and metadata.
 
-    create_revision, mod_revision: when it was created, and last changed. version: how often it was put since it was
-    created, 1 the first time. lease: the number of the lease that it ends with; 0: it has none.
+    The revisions are those of its creation and last write. `version` counts its writes since creation, from 1. `lease`
+    is the ID of its lease, or 0.
     """
 
     key: bytes
@@ -59,14 +57,14 @@ class KeyValue:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """All keys under a prefix, in their order, as they were at a revision. Watch from `revision + 1` to follow them."""
+    """A `Listing` has the sorted keys under a prefix at one revision. Watch from `revision + 1` to follow them."""
 
     revision: int
     entries: tuple[KeyValue, ...]
 
 
 class Aspect(Enum):
-    """What of a key is compared. A key that does not exist has 0 in all of them but VALUE, which fails for it."""
+    """An `Aspect` is the field of a key to compare. For a missing key, VALUE fails and the other fields are 0."""
 
     CREATE_REVISION = "create"
     MOD_REVISION = "mod"
@@ -75,7 +73,7 @@ class Aspect(Enum):
 
 
 class Relation(Enum):
-    """How it is compared."""
+    """A `Relation` is a comparison operator."""
 
     EQUAL = "="
     NOT_EQUAL = "!="
@@ -85,7 +83,7 @@ class Relation(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """A condition on one key. operand: bytes for VALUE, else a number."""
+    """A `Compare` is a condition on one key. `operand` is bytes for VALUE, and otherwise a number."""
 
     key: bytes
     aspect: Aspect
@@ -95,7 +93,7 @@ class Compare:
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """Give a key a value. lease: what it ends with from now on; 0: it ends with none."""
+    """A `Put` sets a key's value and attaches the key to `lease`, where 0 means no lease."""
 
     key: bytes
     value: bytes
@@ -104,7 +102,7 @@ class Put:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Delete a key; with `prefix` every key that begins so. It is no error if there is none."""
+    """A `Delete` removes a key, or with `prefix` all keys that begin with it. A missing key is not an error."""
 
     key: bytes
     prefix: bool = False
@@ -112,7 +110,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Get:
-    """Read a key; with `prefix` every key that begins so, in order."""
+    """A `Get` reads a key, or with `prefix` all keys that begin with it, in order."""
 
     key: bytes
     prefix: bool = False
@@ -123,9 +121,9 @@ Operation = Put | Delete | Get
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """If all comparisons hold, `then` is done, else `otherwise`; as one step, in order.
+    """A `Transaction` atomically runs `then` if all comparisons hold, and `otherwise` if not.
 
-    A branch changes a key at most once. Its operations see what those before them did.
+    A branch may write each key at most once. Its operations run in order and see the effects of earlier ones.
     """
 
     compare: tuple[Compare, ...] = ()
@@ -135,7 +133,7 @@ class Transaction:
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """What one operation found. entries: of a Get. deleted: how many keys a Delete deleted."""
+    """A `Response` is the result of one operation: the `entries` of a Get, or the `deleted` count of a Delete."""
 
     entries: tuple[KeyValue, ...] = ()
     deleted: int = 0
@@ -143,10 +141,10 @@ class Response:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a transaction did.
+    """An `Outcome` is the result of a transaction.
 
-    succeeded: whether all comparisons held. revision: of the store after it; where it changed anything, the revision of
-    that change. responses: one for each operation of the branch taken.
+    `succeeded` says whether all comparisons held. `revision` is the store's revision afterwards, which is the
+    transaction's own if it wrote anything. `responses` has one item per operation of the branch taken.
     """
 
     succeeded: bool
@@ -156,7 +154,7 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """A time to live that was granted. ttl_s: what the store gave, which may be more than was asked for."""
+    """A `Lease` is a granted TTL. `ttl_s` may be longer than requested."""
 
     id: int
     ttl_s: float
@@ -164,7 +162,7 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """What happened to one key. entry: as it is now; if it was deleted, with its key and `mod_revision` only."""
+    """An `Event` has the new state of one key. After a deletion, `entry` has only its key and `mod_revision`."""
 
     entry: KeyValue
     deleted: bool = False
@@ -172,27 +170,26 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """All that one transaction, or the end of a lease, did to the keys of a watch."""
+    """A `Change` has all events that one transaction, or the end of a lease, caused on the watched keys."""
 
     revision: int
     events: tuple[Event, ...]
 
 
 class Watch(ABC):
-    """The changes under a prefix, from a revision on. One thread polls; any may close it."""
+    """A `Watch` delivers the changes under a prefix from a given revision. One thread polls; any may close it."""
 
     @abstractmethod
     def poll(self, timeout_s: float) -> Change | None:
-        """The next change, or None if there was none in this time, or the watch is closed.
+        """Return the next change, or None on timeout or if the watch is closed.
 
-        None does not say that nothing changed: a store that cannot be reached tells nothing. Once it can be, the
-        changes come. Raises CompactedError if the store has forgotten the changes to come next: list the keys, then
-        watch from there.
+        None does not mean that nothing changed: an unreachable store delivers its changes later. Raises CompactedError
+        if the next changes have been compacted; list the keys, then watch from there.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """End it; a thread that polls comes back. May be called twice."""
+        """Close the watch and wake a polling thread. This is idempotent."""
 
     def __enter__(self) -> Watch:
         return self
@@ -202,46 +199,46 @@ class Watch(ABC):
 
 
 class Store(ABC):
-    """A coordination store. See the module's docstring for what all methods promise and raise.
+    """`Store` is the base class of coordination stores. The module docstring lists its guarantees and errors.
 
-    Besides, ProgrammingError (54000) for keys and transactions beyond the limits above.
+    Methods also raise ProgrammingError (54000) for keys and transactions that exceed the limits above.
     """
 
     @abstractmethod
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
-        """All keys that begin with `prefix`; an empty one means all keys."""
+        """Return all keys that begin with `prefix`, which may be empty."""
 
     @abstractmethod
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
-        """A key, or None if it does not exist."""
+        """Return the entry for `key`, or None if it does not exist."""
 
     @abstractmethod
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
-        """Do a transaction. Raises LeaseExpiredError, having done nothing, if it puts a key under one that is over."""
+        """Run a transaction. Raises LeaseExpiredError, with no effect, if it attaches a key to an expired lease."""
 
     def put(self, key: bytes, value: bytes, lease: int = 0, *, timeout_s: float = TIMEOUT_S) -> int:
-        """Give a key a value, whatever it had; the new revision. Raises LeaseExpiredError like `commit`."""
+        """Set a key unconditionally and return the new revision. Raises LeaseExpiredError like `commit`."""
         return self.commit(Transaction(then=(Put(key, value, lease),)), timeout_s=timeout_s).revision
 
     @abstractmethod
     def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
-        """A new lease. ttl_s: more than 0, at most TTL_MAX_S."""
+        """Create a lease. `ttl_s` must be positive and at most TTL_MAX_S."""
 
     @abstractmethod
     def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Have a lease live for its whole time from now on. Raises LeaseExpiredError."""
+        """Restart the TTL of a lease. Raises LeaseExpiredError."""
 
     @abstractmethod
     def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        """End a lease at once and delete its keys, in one revision. It is no error if it is over."""
+        """End a lease immediately and delete its keys, in one revision. An expired lease is not an error."""
 
     @abstractmethod
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
-        """The changes of keys that begin with `prefix`, of `from_revision` (at least 1) and later."""
+        """Watch the keys that begin with `prefix`, starting at `from_revision` (at least 1)."""
 
     @abstractmethod
     def close(self) -> None:
-        """Let go of what the store holds in this process, close its watches. The data stay. May be called twice."""
+        """Release the store's local resources and close its watches. The data remains. This is idempotent."""
 
     def __enter__(self) -> Store:
         return self
@@ -251,35 +248,35 @@ class Store(ABC):
 
 
 def absent(key: bytes) -> Compare:
-    """The condition that a key does not exist."""
+    """Return the condition that a key does not exist."""
     return Compare(key, Aspect.CREATE_REVISION, Relation.EQUAL, 0)
 
 
 def unchanged(entry: KeyValue) -> Compare:
-    """The condition that a key is what it was when it was read."""
+    """Return the condition that a key has not been written since `entry` was read."""
     return Compare(entry.key, Aspect.MOD_REVISION, Relation.EQUAL, entry.mod_revision)
 
 
 def prefix_end(prefix: bytes) -> bytes | None:
-    """The first key after all that begin with `prefix`; None if there is none such, so all later keys do."""
+    """Return the first key after all keys that begin with `prefix`, or None if that range has no end."""
     stripped = prefix.rstrip(b"\xff")
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else None
 
 
 def check_key(key: bytes) -> None:
-    """Raise ProgrammingError (54000) unless `key` can be one."""
+    """Raise ProgrammingError (54000) if `key` is empty or too long."""
     if not 0 < len(key) <= KEY_BYTES_MAX:
         raise _beyond(f"a key of {len(key)} bytes (allowed: 1 to {KEY_BYTES_MAX})")
 
 
 def check_ttl(ttl_s: float) -> None:
-    """Raise ProgrammingError (54000) unless a lease can live for so long."""
+    """Raise ProgrammingError (54000) if `ttl_s` is out of range."""
     if not 0 < ttl_s <= TTL_MAX_S:
         raise _beyond(f"a TTL of {ttl_s} s (allowed: more than 0, up to {TTL_MAX_S:.0f} s)")
 
 
 def check_transaction(transaction: Transaction) -> None:
-    """Raise ProgrammingError (54000) for what is beyond the limits, and (42000) for a key that is changed twice."""
+    """Raise ProgrammingError if a transaction exceeds a limit (54000) or writes a key twice (42000)."""
     size = 0
     for compare in transaction.compare:
         check_key(compare.key)
@@ -296,7 +293,7 @@ def check_transaction(transaction: Transaction) -> None:
 
 
 def lease_is_over(lease: int) -> LeaseExpiredError:
-    """The error for what needs a lease that does not live."""
+    """Return the error for an operation on an expired lease."""
     return LeaseExpiredError(
         f"coordination store lease {lease} has expired",
         hint="Its owner did not renew it in time. What it protected may now have another owner.",

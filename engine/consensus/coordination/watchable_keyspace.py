@@ -1,8 +1,7 @@
-"""A key space that threads share: some apply commands to it, some read it, some wait for what changes.
+"""This module makes a key space thread-safe, and lets threads wait for its changes.
 
-Promises: each method is one step as seen by the other threads. A watch that polls misses nothing, even if the key space
-is replaced by a snapshot meanwhile; if it fell behind further than the key space remembers, it says so.
-Leaves to others: whether what is read is recent enough (`raft_store.py`).
+Each method is atomic. A watch misses nothing, even if a snapshot replaces the key space. It raises an error if it lags
+beyond the retained history. `raft_store.py` ensures that reads are up to date.
 """
 
 from __future__ import annotations
@@ -18,10 +17,10 @@ from .store import Change, KeyValue, Listing, Watch
 
 
 class WatchableKeySpace:
-    """One key space. advance: called before a watch waits; the seconds after which to call it again. revision: the one
-    before its first change.
+    """A `WatchableKeySpace` wraps a key space whose first change follows `revision`.
 
-    `lock` is held by every method, and may be held around several calls; it is reentrant.
+    `advance` is called before a watch waits, and returns the seconds until it should be called again. Every method
+    takes the reentrant `lock`, which callers may also hold across several calls.
     """
 
     def __init__(self, advance: Callable[[], float] = lambda: inf, revision: int = 0) -> None:
@@ -32,7 +31,7 @@ class WatchableKeySpace:
         self._closed = False
 
     def apply(self, command: bytes) -> bytes:
-        """Do a command; its encoded result."""
+        """Apply a command and return its encoded result."""
         with self.lock:
             before = self._space.revision
             result = self._space.apply(command)
@@ -41,45 +40,45 @@ class WatchableKeySpace:
             return result
 
     def get(self, key: bytes) -> KeyValue | None:
-        """A key, or None."""
+        """Return the entry for `key`, or None."""
         with self.lock:
             return self._space.get(key)
 
     def list(self, prefix: bytes) -> Listing:
-        """All keys that begin with `prefix`."""
+        """Return all keys that begin with `prefix`."""
         with self.lock:
             return self._space.list(prefix)
 
     @property
     def clock_ms(self) -> int:
-        """The clock of the leases."""
+        """Return the time on the lease clock."""
         with self.lock:
             return self._space.clock_ms
 
     def tick_due_ms(self) -> int | None:
-        """How much time may pass before the leases need a tick; None: there are none."""
+        """Return how much time may pass before the leases need a tick, or None if there are no leases."""
         with self.lock:
             return self._space.tick_due_ms()
 
     def next_end_ms(self) -> int | None:
-        """When by that clock the first lease ends; None: there is none."""
+        """Return the earliest lease expiry on the lease clock, or None if there is none."""
         with self.lock:
             return self._space.next_end_ms()
 
     def snapshot(self) -> bytes:
-        """All of it, for `restore`."""
+        """Serialize the key space for `restore`."""
         with self.lock:
             return self._space.snapshot()
 
     def restore(self, snapshot: bytes) -> None:
-        """Go on from a snapshot. Raises InternalError if it cannot be read; then all is as before."""
+        """Replace the key space with a snapshot. Raises InternalError, with no effect, if it is unreadable."""
         space = KeySpace.restore(snapshot)
         with self.lock:
             self._space = space
             self._changed.notify_all()
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
-        """The changes of keys that begin with `prefix`, of `from_revision` and later."""
+        """Watch the keys that begin with `prefix`, starting at `from_revision`."""
         return _KeySpaceWatch(self, prefix, from_revision)
 
     def close(self) -> None:
@@ -89,7 +88,7 @@ class WatchableKeySpace:
             self._changed.notify_all()
 
     def next_change(self, watch: _KeySpaceWatch, timeout_s: float) -> Change | None:
-        """What `watch` has not told yet; None if there is nothing within `timeout_s`, or it is closed."""
+        """Return the next change for `watch`, or None on timeout or if it is closed."""
         deadline = time.monotonic() + timeout_s
         with self.lock:
             while not (self._closed or watch.closed):
@@ -103,13 +102,13 @@ class WatchableKeySpace:
         return None
 
     def wake(self) -> None:
-        """Have the threads that poll look again."""
+        """Wake the polling threads."""
         with self.lock:
             self._changed.notify_all()
 
 
 class _KeySpaceWatch(Watch):
-    """What a watch has read of the key space and not told, and where it goes on."""
+    """A `_KeySpaceWatch` buffers undelivered changes and tracks the next revision to read."""
 
     def __init__(self, key_space: WatchableKeySpace, prefix: bytes, from_revision: int) -> None:
         self.closed = False
@@ -126,9 +125,9 @@ class _KeySpaceWatch(Watch):
         self._key_space.wake()
 
     def take(self, space: KeySpace) -> Change | None:
-        """The next change, if there is one. Raises CompactedError."""
+        """Return the next change without waiting, or None. Raises CompactedError."""
         if not self._read and self._next <= space.revision:
             self._read.extend(space.changes(self._prefix, self._next))
-            # What other keys went through need not be asked for again, and may be forgotten.
+            # Skip the changes to other keys, so that compacting them does not fail this watch.
             self._next = space.revision + 1
         return self._read.popleft() if self._read else None

@@ -1,7 +1,7 @@
-"""A candidate asks for votes: first whether it would get them (PreVote, section 9.6), then for them (3.4).
+"""A candidate runs an election in two rounds: PreVote (section 9.6), and then the real vote (3.4).
 
-The first round changes no terms, so that a server which was cut off does not depose a leader when it is back.
-Leaves to others: its own term and vote, which are changed before it is made, and what it becomes (`core.py`).
+PreVote changes no terms, so a partitioned server does not depose the leader when it returns. `core.py` updates the term
+and vote before it creates a candidate, and handles the next role change.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from .state import Next, State
 
 
 class Candidate:
-    """A server that campaigns, in the present term, or with `pre` for the next one.
+    """A `Candidate` campaigns in the current term, or with `pre` for the next one.
 
-    transfer: the leader has asked it to, so that others give their vote although they hear the leader.
+    `transfer` means that the leader requested the election, so servers vote even though they hear from the leader.
     """
 
     def __init__(self, state: State, *, pre: bool, transfer: bool = False) -> None:
@@ -45,10 +45,10 @@ class Candidate:
         return None
 
     def outcome(self) -> Next | None:
-        """What the votes so far decide, if they do."""
+        """Return the next role if the votes so far decide the election, and otherwise None."""
         membership = self._state.log.memberships.latest
         if membership.is_quorum(self._granted):
             return Next.CANDIDATE if self._pre else Next.LEADER
-        # A majority has said no, or enough that no majority can say yes.
+        # The election is lost once the voters that have not rejected cannot form a majority.
         hopeful = membership.voters - self._rejected
         return None if membership.is_quorum(hopeful) else Next.FOLLOWER

@@ -1,12 +1,11 @@
-"""The bytes of Raft's messages and of what is on disk: a version, a kind, fixed fields, then what varies in length.
+"""This module encodes Raft messages and entries: a version, a kind, fixed fields, then variable-length data.
 
 All numbers are little-endian. A message is
 
     u8 version, u8 kind, u64 sender, u64 to, u64 term, the fields of its kind in the order of its class
 
-Promises: `decode_message(encode_message(m)) == m`; bytes that no encoder made raise Malformed and nothing else, and no
-length is believed that goes beyond the bytes that are there.
-Leaves to others: framing and the cap on a frame's length (the transport), checksums (`disk_log.py`, TLS).
+Encoding round-trips exactly. Invalid bytes raise only Malformed, and every length is checked against the available
+data. The transport handles framing and frame size limits. Checksums come from `disk_log.py` and TLS.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ _FIXED: dict[type[Message], tuple[int, struct.Struct]] = {
     ReadReply: (13, struct.Struct("<QQ")),
     Quiesce: (14, struct.Struct("<Q")),
 }
-"""The kinds whose own fields are numbers and truth values only: number of the kind, layout."""
+"""This maps each message class that has only numbers and booleans to its kind number and layout."""
 
 _APPEND_KIND, _SNAPSHOT_KIND, _PROPOSAL_KIND, _CHANGE_KIND = 3, 7, 10, 11
 
@@ -77,7 +76,7 @@ _CLASSES = {kind: (class_, layout) for class_, (kind, layout) in _FIXED.items()}
 
 
 def encode_message(message: Message) -> bytes:
-    """The bytes of a message."""
+    """Serialize a message."""
     fixed = _FIXED.get(type(message))
     if fixed is not None:
         kind, layout = fixed
@@ -88,7 +87,7 @@ def encode_message(message: Message) -> bytes:
 
 
 def decode_message(data: bytes) -> Message:
-    """The message that these bytes are. Raises Malformed."""
+    """Parse a message. Raises Malformed."""
     try:
         version, kind, *common = _HEADER.unpack_from(data)
         if version != VERSION:
@@ -106,12 +105,12 @@ def decode_message(data: bytes) -> Message:
 
 
 def encode_entry(entry: Entry) -> bytes:
-    """The bytes of an entry. They say how long they are."""
+    """Serialize an entry, including its length."""
     return _ENTRY.pack(entry.index, entry.term, entry.kind, len(entry.data)) + entry.data
 
 
 def decode_entry(data: bytes, at: int = 0) -> tuple[Entry, int]:
-    """The entry that begins at `data[at]`, and where it ends. Raises Malformed."""
+    """Parse the entry at `data[at]`, and return it with its end offset. Raises Malformed."""
     try:
         index, term, kind, length = _ENTRY.unpack_from(data, at)
         end = at + _ENTRY.size + length
@@ -126,7 +125,7 @@ def decode_entry(data: bytes, at: int = 0) -> tuple[Entry, int]:
 
 
 def _varying_body(message: Message) -> tuple[int, list[bytes]]:
-    """Number of the kind, and the parts of the body, which are long and copied once."""
+    """Return a message's kind number and body. The body stays in parts so that it is copied only once."""
     match message:
         case Append(_, _, _, previous_index, previous_term, commit, entries):
             parts = [_APPEND.pack(previous_index, previous_term, commit, len(entries))]

@@ -1,29 +1,31 @@
-"""One Raft server as a state machine: messages and ticks in, entries to keep, messages and commands out.
+"""This module is one Raft server as a pure state machine.
 
-It has no clock, socket, disk, thread or random source of its own. Its driver turns a crank:
+It consumes messages and ticks, and produces entries to persist, messages and committed commands. It has no clock,
+socket, disk, thread or random source of its own. Its driver runs this loop:
 
     raft = Raft(1, settings, rng, persisted)
-    raft.step(message)                     # for each message that comes; raft.tick() as time passes; raft.propose(data)
+    raft.step(message)                     # for each incoming message; also raft.tick() and raft.propose(data)
     while (ready := raft.ready()) is not None:
-        transport.send(ready.messages)     # may leave before anything is durable
+        transport.send(ready.messages)     # may be sent before anything is durable
         disk.save(ready)                   # hard state, snapshot and entries; durable when it returns
-        transport.send(ready.replies)      # must not leave earlier
+        transport.send(ready.replies)      # must not be sent earlier
         machine.apply(ready.committed)     # and serve ready.reads whose index is applied by then
-        raft.advance()                     # before anything else is called but what the next lines say
+        raft.advance()                     # before any other call, except as described below
 
-A leader may be asked to propose and to read_index at any moment. While the disk writes, `step_light` and `tick_light`
-take what does not concern it, and `light_messages` has what may leave: so others hear of a server whose disk is slow.
+A leader accepts `propose` and `read_index` at any time. During a disk write, `step_light` and `tick_light` handle
+events that need no disk, and `light_messages` returns what may be sent. A server with a slow disk thus stays in
+contact.
 
-Follows Diego Ongaro's dissertation (2014): PreVote and CheckQuorum (9.6, 6.2), so that servers that are cut off depose
-nobody, ReadIndex (6.4), membership changes of one server with learners (4.1, 4.2.1), transfer of leadership (3.10),
-snapshots in pieces (5.1), and pipelining, with the leader's disk in parallel (10.2.1).
+The design follows Diego Ongaro's dissertation (2014): PreVote and CheckQuorum (9.6, 6.2), so that partitioned servers
+depose no leader, ReadIndex (6.4), single-server membership changes with learners (4.1, 4.2.1), leadership transfer
+(3.10), chunked snapshots (5.1), and pipelining in parallel with the leader's disk (10.2.1).
 
 An idle group *quiesces*: it stops ticking until a request or a message wakes it. That only delays elections, so safety
 does not depend on it. Liveness depends on a failure detector that withdraws `allow_quiescence`.
-Promises: what `Ready.committed` says on any server is said by all, in the same order; a read served at a `ReadState`
-sees every command that was committed on any server when the read was asked for.
-Leaves to others: each role's part (`follower.py`, `candidate.py`, `leader.py`); exactly-once: of a message that the
-network doubles may come a command that is committed twice.
+
+`Ready.committed` yields the same entries in the same order on all servers. A read served at a `ReadState` sees every
+command that any server had committed when the read was requested. Commands are not deduplicated, so a duplicated
+message may commit one twice. The roles are in `follower.py`, `candidate.py` and `leader.py`.
 """
 
 from __future__ import annotations
@@ -62,17 +64,19 @@ from .state import Next, ReadState, Reason, Refused, Role, Settings, State
 
 _FROM_LEADER = (Append, Heartbeat, InstallSnapshot, Quiesce)
 _LIGHT = (Heartbeat, HeartbeatReply, AppendReply, ReadRequest, ReadReply)
-"""What changes neither the log nor the term of a server that has the sender's term."""
+"""These messages change neither the log nor the term of a server that is in the sender's term."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """What the driver has to do now, in the order that the module's docstring says.
+    """A `Ready` is a batch of work for the driver, to be done in the order given in the module docstring.
 
-    hard_state: to be kept, if it changed. snapshot: the leader's, to be kept in place of the log and restored.
-    entries: to be kept; the first may replace one of the same index, and all behind it. sync: whether all this has to
-    be durable before `replies` leave; else it may be written whenever it suits.
-    committed: entries to apply, of all kinds. reads: that may be served when their index is applied.
+    - `hard_state` must be persisted, and is None if unchanged.
+    - `snapshot` is the leader's. It must be persisted in place of the log, and restored.
+    - `entries` must be persisted. The first may replace the entry at its index and all later ones.
+    - `sync` says whether all this must be durable before `replies` are sent. Otherwise it may be written lazily.
+    - `committed` has the entries to apply, of all kinds.
+    - `reads` may be served once their index is applied.
     """
 
     hard_state: HardState | None
@@ -86,24 +90,24 @@ class Ready:
 
 
 class Raft:
-    """One server. Not thread-safe; methods that ask for something raise Refused if nothing will come of it."""
+    """`Raft` is one server. It is not thread-safe. A request raises Refused if it will certainly have no effect."""
 
     def __init__(self, id_: int, settings: Settings, rng: random.Random, persisted: Persisted) -> None:
-        """Start, or start again, as a follower.
+        """Start or restart as a follower, from the on-disk state `persisted`.
 
-        persisted: what is on the disk. A server of a new cluster has a snapshot at index 0 with the first membership;
-        one that is to join a cluster has the same without members.
+        A server of a new cluster has a snapshot at index 0 with the initial membership. A joining server has the same
+        snapshot without members.
         """
         hard_state = persisted.hard_state
         self._state = State(id_, settings, rng, Log(persisted), hard_state.term, hard_state.vote)
         self._saved = (hard_state.term, hard_state.vote, hard_state.commit)
         self._durable = self._saved[:2]
-        """Term and vote that are known to be on the disk."""
+        """This term and vote are known to be on disk."""
         self._role: Role = Follower(self._state)
         self._handed_out: tuple[int, int] | None = None
-        """While a Ready is dealt with: the last index of the log, and of what was committed, when it was made."""
+        """While a Ready is being processed, this holds the last log index and the commit index at its creation."""
 
-    # What is the case
+    # State
 
     @property
     def id(self) -> int:
@@ -115,12 +119,12 @@ class Raft:
 
     @property
     def leader(self) -> int | None:
-        """The leader of this term, if it is known."""
+        """Return the leader of this term, or None if unknown."""
         return self._state.leader
 
     @property
     def role(self) -> Role:
-        """What this server is: a Follower, a Candidate or a Leader."""
+        """Return the current Follower, Candidate or Leader object."""
         return self._role
 
     @property
@@ -129,55 +133,55 @@ class Raft:
 
     @property
     def log(self) -> Log:
-        """For reading only."""
+        """Return the log, which the caller must not modify."""
         return self._state.log
 
     @property
     def is_quiescent(self) -> bool:
-        """Whether ticks are ignored."""
+        """Return whether ticks are being ignored."""
         return self._state.is_quiescent
 
     def allow_quiescence(self, is_allowed: bool) -> None:
-        """Whether all members are alive and understand Quiesce, as far as a failure detector knows."""
+        """Set whether all members are alive and understand Quiesce, according to the failure detector."""
         self._state.may_quiesce = is_allowed
         if not is_allowed:
             self._wake()
 
     def tolerate(self, slack_ticks: int) -> None:
-        """Bear a longer silence of servers that are slow. It does not apply after `lose_contact`."""
+        """Extend the timeouts by `slack_ticks` for slow servers. This does not apply after `lose_contact`."""
         self._state.slack_ticks = slack_ticks
 
     def go_by(self, settings: Settings) -> None:
-        """Behave otherwise from now on."""
+        """Switch to new settings and restart the timeout."""
         self._state.settings = settings
         if isinstance(self._role, Follower | Leader):
             self._role.wait_again()
 
     def shows(self, index: int | None) -> None:
-        """Up to where the log can be seen here: as the leader, this server tells others of no commit behind it.
+        """Set the last index that is visible locally. As the leader, this server announces no later commit.
 
-        None: what is committed may be seen elsewhere first.
+        With None, commits may become visible on other servers first.
         """
         self._state.shown = index
 
     def hesitate(self, hesitates: bool) -> None:
-        """Whether this server should lead only if no other one campaigns."""
+        """Set whether this server should lead only if no other server campaigns."""
         self._state.hesitates = hesitates
         if isinstance(self._role, Follower):
             self._role.wait_again()
 
     def lose_contact(self, server: int) -> None:
-        """There is no connection to a server. It is a hint: no election comes before the shortest timeout."""
+        """Report a lost connection to a server. This is a hint: no election starts before the minimum timeout."""
         self._wake()
         if isinstance(self._role, Follower) and self._state.leader == server:
             self._role.miss_leader()
 
-    # What may be asked for
+    # Requests
 
     def propose(self, data: bytes) -> None:
-        """Have a command committed; it comes back in `Ready.committed`, here and elsewhere, unless it gets lost.
+        """Propose a command. Unless it is lost, it appears in `Ready.committed` on every server.
 
-        A follower hands it on to its leader, which may refuse it without a word. Raises Refused.
+        A follower forwards it to the leader, which may silently reject it. Raises Refused.
         """
         self._wake()
         if isinstance(self._role, Leader):
@@ -186,7 +190,7 @@ class Raft:
             self._state.messages.append(Proposal(self.id, self._known_leader(), self.term, data))
 
     def propose_change(self, change: Change) -> None:
-        """Have the membership changed, once the change before it is committed. Goes the way of `propose`."""
+        """Propose a membership change, as with `propose`. The previous change must be committed."""
         self._wake()
         if isinstance(self._role, Leader):
             self._role.change(change)
@@ -194,9 +198,9 @@ class Raft:
             self._state.messages.append(ChangeProposal(self.id, self._known_leader(), self.term, change))
 
     def read_index(self, context: int) -> None:
-        """Ask for an index to read at; a ReadState with this context says it, unless it gets lost. Raises Refused.
+        """Request a read index, which arrives as a ReadState with this `context` unless it is lost.
 
-        context: up to 64 bits; no read of this server may ever have had the same, also before it was restarted.
+        `context` has up to 64 bits, and must be unique for this server, even across restarts. Raises Refused.
         """
         self._wake()
         if isinstance(self._role, Leader):
@@ -205,16 +209,16 @@ class Raft:
             self._state.messages.append(ReadRequest(self.id, self._known_leader(), self.term, context))
 
     def transfer_leadership(self, to: int) -> None:
-        """As the leader, have another voter take over, if it can within an election timeout. Raises Refused."""
+        """Transfer leadership to another voter, if it can take over within an election timeout. Raises Refused."""
         if not isinstance(self._role, Leader):
             raise Refused(Reason.NOT_LEADER)
         self._wake()
         self._role.transfer(to)
 
     def compact(self, index: int, data: bytes) -> Snapshot:
-        """Put a snapshot in the place of the log up to `index`, which was applied. Returns it, to be kept.
+        """Replace the log up to the applied `index` with a snapshot, and return it for the caller to persist.
 
-        data: the state machine after that entry.
+        `data` is the state machine after that entry.
         """
         settings = self._state.settings
         return self._state.log.compact(index, data, settings.trailing_entries, settings.trailing_bytes_max)
@@ -230,15 +234,15 @@ class Raft:
             raise Refused(Reason.NO_LEADER)
         return leader
 
-    # What happens
+    # Events
 
     def tick(self) -> None:
-        """One unit of time has passed; see Settings."""
+        """Advance time by one tick; see Settings."""
         if not self._state.is_quiescent:
             self._become(self._role.tick())
 
     def step(self, message: Message) -> None:
-        """A message came. One from a server that this one does not know is as good as any other."""
+        """Process an incoming message, even if its sender is unknown."""
         self._wake()
         term = self._state.term
         if message.term > term:
@@ -255,7 +259,7 @@ class Raft:
         self._become(self._role.receive(message))
 
     def step_light(self, message: Message) -> bool:
-        """A message came while the disk writes. Returns whether it was taken; if not, it has to wait for `step`."""
+        """Process a message during a disk write. Return False if it must wait for `step`."""
         if (
             message.term != self._state.term
             or not isinstance(message, _LIGHT)
@@ -267,29 +271,29 @@ class Raft:
         return True
 
     def tick_light(self) -> None:
-        """One unit of time has passed while the disk writes: it counts for a leader, from whom others want to hear."""
+        """Tick during a disk write. Only a leader does so, because its followers expect heartbeats."""
         if isinstance(self._role, Leader):
             self.tick()
 
     def light_messages(self) -> Sequence[Message]:
-        """What may leave while the disk writes."""
+        """Return and dequeue the messages that may be sent during a disk write."""
         state = self._state
         if self._durable != (state.term, state.vote):
-            return ()  # Nothing may be said in a term that could be forgotten.
+            return ()  # Nothing may be sent in a term that is not yet durable.
         if isinstance(self._role, Leader):
             self._role.flush()
         messages, state.messages = state.messages, []
         return messages
 
     def _enter_term_of(self, message: Message) -> bool:
-        """A message of a later term: go on in that term (section 3.3), unless it is only talk of one.
+        """Adopt a message's later term (section 3.3), unless it is only the prospective term of a PreVote.
 
-        Returns whether the message is to be looked at.
+        Return whether the message should be processed.
         """
         match message:
             case VoteRequest(pre=pre, transfer=transfer):
                 if not transfer and self._role.hears_leader():
-                    return False  # Nobody who hears the leader helps to depose it (4.2.3).
+                    return False  # A server that hears from the leader does not help to depose it (4.2.3).
                 if pre:
                     return True
             case VoteReply(pre=True, granted=True):
@@ -301,10 +305,10 @@ class Raft:
         return True
 
     def _answer_from_the_past(self, message: Message) -> None:
-        """Tell the sender of a message of an earlier term what term it is, if it could not go on otherwise.
+        """Send the current term to the sender of a stale message, if it could not make progress otherwise.
 
-        A leader that was cut off would not be deposed by anyone's campaign, since PreVote keeps terms low; and a server
-        that is ahead in its term, but has lost its election, would never follow it.
+        PreVote keeps terms low, so no campaign would depose a leader that was partitioned. A server that has a higher
+        term but lost its election would then never follow that leader.
         """
         state = self._state
         match message:
@@ -318,7 +322,7 @@ class Raft:
                 pass
 
     def _vote(self, request: VoteRequest) -> None:
-        """Give the vote of this term to the first who asks with a log that lacks nothing (sections 3.4, 3.6.1)."""
+        """Grant this term's vote to the first candidate whose log is up to date (sections 3.4, 3.6.1)."""
         state = self._state
         if request.pre and request.term > state.term:
             may = True
@@ -329,15 +333,15 @@ class Raft:
             state.vote = request.sender
             if isinstance(self._role, Follower):
                 self._role.wait_again()
-        # A grant has the term that was asked for; a refusal tells the candidate if it is behind.
+        # A grant carries the requested term. A rejection carries ours, in case the candidate's is stale.
         term = request.term if granted else state.term
         state.replies.append(VoteReply(state.id, request.sender, term, granted, request.pre))
 
     def _become(self, next_: Next | None) -> None:
-        """Change roles until the server has come to rest: a lone voter wins as soon as it asks."""
+        """Change roles until the role is stable. A sole voter wins its election immediately."""
         state = self._state
         while next_ is not None:
-            # A follower that goes without PreVote was asked to by its leader.
+            # A follower skips PreVote only at its leader's request.
             transfer = isinstance(self._role, Follower)
             match next_:
                 case Next.FOLLOWER:
@@ -361,12 +365,12 @@ class Raft:
         state = self._state
         state.term, state.vote, state.leader = term, vote, None
 
-    # What is to be done
+    # Output
 
     def ready(self) -> Ready | None:
-        """What is to be done, or None if there is nothing. To be done before anything else is asked or told.
+        """Return the next batch of work, or None. The driver must finish it before any other call.
 
-        A leader may be asked to `propose` and to `read_index` meanwhile: others need not wait for its disk.
+        A leader still accepts `propose` and `read_index`, so that callers need not wait for its disk.
         """
         invariant(self._handed_out is None, "one Ready is dealt with before the next")
         state, log = self._state, self._state.log
@@ -375,8 +379,8 @@ class Raft:
         term, vote, commit = state.term, state.vote, log.committed
         saved_term, saved_vote, saved_commit = self._saved
         voted = term != saved_term or vote != saved_vote
-        # The hard state is written first. If nothing else were, a commit index that goes beyond what is durable by now
-        # would commit old entries there, which this Ready replaces.
+        # The hard state is written first. After a crash right then, a commit index beyond the durable log would commit
+        # the old entries that this Ready replaces.
         kept_commit = saved_commit if state.installed else min(commit, log.stable)
         if not (
             state.messages
@@ -394,7 +398,7 @@ class Raft:
             HardState(term, vote, kept_commit) if voted or kept_commit != saved_commit else None,
             state.installed,
             entries,
-            # Nothing may be said in a term that could be forgotten.
+            # Nothing may be sent in a term that is not yet durable.
             [] if voted else state.messages,
             state.messages + state.replies if voted else state.replies,
             log.entries(log.applied + 1, commit),
@@ -407,7 +411,7 @@ class Raft:
         return ready
 
     def advance(self) -> None:
-        """All that the last Ready said is done."""
+        """Acknowledge that the last Ready has been fully processed."""
         invariant(self._handed_out is not None, "a Ready is advanced once")
         log = self._state.log
         log.stable, log.applied = self._handed_out or (0, 0)

@@ -1,16 +1,14 @@
-"""What one Raft server keeps on its disk: hard state, log and the latest snapshot.
+"""This module persists a Raft server's hard state, log and latest snapshot.
 
-    log/                  records, one behind the other, in the segments of a shard's log (`storage/log.py`)
-    <index>.snapshot      the snapshot that the last record of that kind names (`snapshot_file.py`)
+    log/                  sequential records, in the segment format of the WAL (`storage/log.py`)
+    <index>.snapshot      the snapshot that the last snapshot record names (`snapshot_file.py`)
 
-An entry that replaces others is appended like any other: reading the records in order, an entry takes the place of
-all from its index on, and of hard states the last one counts. A snapshot gets its record when its file is durable; then
-the records before it that nobody needs any more are deleted, by whole segments.
+The log is append-only. On replay, an entry replaces all entries from its index on, and the last hard state wins. A
+snapshot's record is written once its file is durable. Obsolete earlier records are then deleted in whole segments.
 
-Promises: what was saved with `sync` is found by every later `open`, or it raises LogDamagedError. What was not synced
-is there up to some point, and nothing behind it. A tail that a crash tore is cut off. A log that could not be made
-durable takes nothing more (LogFailedError).
-Leaves to others: the lock that gives the directory to one process.
+Every later `open` finds what was saved with `sync`, or raises LogDamagedError. Of unsynced records a prefix survives,
+and a torn tail is truncated. After a failed fsync the log accepts no more writes (LogFailedError). The caller must lock
+the directory against other processes.
 """
 
 from __future__ import annotations
@@ -38,7 +36,7 @@ _SNAPSHOT = struct.Struct("<QQ")
 
 
 class _Record(IntEnum):
-    """What a record says; its first byte."""
+    """A record's first byte gives its kind."""
 
     HARD_STATE = 1
     ENTRY = 2
@@ -46,7 +44,7 @@ class _Record(IntEnum):
 
 
 class DiskLog:
-    """The files of one server, open."""
+    """A `DiskLog` holds the open files of one server."""
 
     def __init__(self, directory: Path, log: SegmentedLog, sync: Callable[[int], None]) -> None:
         """Use `open`."""
@@ -57,9 +55,9 @@ class DiskLog:
         self._hard_state_at = 0
         self._snapshot = Snapshot(0, 0, Membership(), b"")
         self._live: list[tuple[int, Entry]] = []
-        """The entries behind the snapshot, with the sequence of each one's record."""
+        """These are the entries after the snapshot, each with the sequence number of its record."""
         self._covered_at: int | None = None
-        """The record of the snapshot's last entry. Without it `open` could not tell whose the next ones are."""
+        """This record has the snapshot's last entry. `open` needs it to know that later entries follow the snapshot."""
 
     @classmethod
     def open(
@@ -72,16 +70,15 @@ class DiskLog:
         sync: Callable[[int], None] = os.fdatasync,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> DiskLog:
-        """Open the directory, and make it if it is missing.
+        """Open the directory, creating it if it is missing.
 
-        cluster, server: whose it is; up to 36 bytes, and an id below 2³¹. first: the members of the cluster when it
-        began, if it is made now; a server that is to join one begins without members, or with what another one's
-        snapshot says, if it has that one's state already.
-        Raises LogDamagedError, OperationalError.
+        `cluster` (up to 36 bytes) and `server` (below 2³¹) identify its owner. `first` initializes a new directory with
+        the cluster's initial membership. A joining server starts without members, or with another server's snapshot if
+        it already has that state. Raises LogDamagedError and OperationalError.
         """
         with _explained(directory):
             directory.mkdir(parents=True, exist_ok=True)
-            # Its name, too: a server that finds nothing there would be a new one, and might vote again.
+            # Make the directory entry durable too. A server that lost it would start as new, and might vote twice.
             sync_directory(directory.parent)
             had_snapshot = any(directory.glob(PATTERN))
             log = SegmentedLog.open(
@@ -103,16 +100,16 @@ class DiskLog:
         return self
 
     def read(self) -> Persisted:
-        """What was kept."""
+        """Return the persisted state."""
         return Persisted(self._hard_state, self._snapshot, tuple(entry for _, entry in self._live))
 
     def save(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry], *, sync: bool
     ) -> None:
-        """Keep all this, in this order; with `sync` it is durable when this returns.
+        """Write the hard state, snapshot and entries. With `sync`, they are durable on return.
 
-        The hard state comes first, so that no crash leaves entries of a term that the server does not know.
-        Raises OperationalError, after which the same may be saved again, and LogFailedError.
+        The hard state comes first, so that no crash leaves entries of a term that the server does not know. Raises
+        OperationalError, after which the call may be retried, and LogFailedError.
         """
         lacking = None if snapshot is None or self._has(snapshot) else snapshot
         if hard_state not in (None, self._hard_state) or lacking is not None:
@@ -128,11 +125,11 @@ class DiskLog:
             self._forget()
 
     def close(self) -> None:
-        """Make everything durable and give the files up. Raises LogFailedError."""
+        """Make everything durable and close the files. Raises LogFailedError."""
         self._log.close()
 
     def _begin(self, first: Snapshot) -> None:
-        """The first records of a new server."""
+        """Write the first records of a new server."""
         self._append_hard_state(self._hard_state)
         self._append_snapshot(first)
         self._log.sync(self._log.last_sequence)
@@ -154,7 +151,7 @@ class DiskLog:
         self._note_snapshot(snapshot)
 
     def _forget(self) -> None:
-        """Delete what the snapshot, which is durable with its record, has made superfluous."""
+        """Delete what the snapshot has made obsolete. The snapshot and its record must be durable."""
         self._remove_all_but(self._snapshot.index)
         needed = self._hard_state_at if self._covered_at is None else self._covered_at
         self._log.truncate(min(needed, self._hard_state_at))
@@ -171,7 +168,7 @@ class DiskLog:
             raise file_error(error, f'cannot remove old snapshots in "{self._directory}"') from None
 
     def _replay(self) -> bool:
-        """Read all records. Returns whether there is a snapshot among them: if not, the directory is new."""
+        """Replay all records. Return whether one is a snapshot; if not, the directory is new."""
         found: tuple[int, int] | None = None
         found_at = 0
         for record in self._log.entries(self._log.first_sequence - 1):
@@ -194,18 +191,18 @@ class DiskLog:
         if found is None:
             return False
         self._snapshot = read_snapshot(self._directory, found[0])
-        if self._covered_at is None:  # It took the place of another log, of which a part may be left.
+        if self._covered_at is None:  # The snapshot replaced a different log, part of which may remain.
             self._live = [each for each in self._live if each[0] > found_at]
         if self._live and self._live[0][1].index != found[0] + 1:
             raise LogDamagedError(f'entry {found[0] + 1} is missing from the Raft log in "{self._directory}"')
         return True
 
     def _has(self, snapshot: Snapshot) -> bool:
-        """Whether it is there already: the disk may have had no room for what comes behind it, the last time."""
+        """Return whether the snapshot is already saved, as when an earlier `save` then ran out of disk space."""
         return (snapshot.index, snapshot.term) == (self._snapshot.index, self._snapshot.term)
 
     def _lacking(self, entries: Sequence[Entry]) -> Sequence[Entry]:
-        """Of these entries those that are not there yet, in the same way."""
+        """Return the entries that an earlier, interrupted `save` has not already written."""
         if not entries or not self._live:
             return entries
         last = self._live[-1][1]
@@ -213,8 +210,8 @@ class DiskLog:
         return entries[at + 1 :] if 0 <= at < len(entries) and entries[at] == last else entries
 
     def _note_entry(self, sequence: int, entry: Entry) -> None:
-        """An entry stands in the log, in place of all from its index on."""
-        # Of entries that a snapshot has replaced, the first ones may be deleted, and the next ones still be there.
+        """Track an entry, which replaces all entries from its index on."""
+        # Only a prefix of the entries that a snapshot replaced may have been deleted.
         at = entry.index - self._live[0][1].index if self._live else 0
         if at > len(self._live):
             raise Malformed(f"entry {entry.index} is out of sequence")
@@ -222,11 +219,11 @@ class DiskLog:
         self._live.append((sequence, entry))
 
     def _note_snapshot(self, snapshot: Snapshot) -> None:
-        """A snapshot takes the place of the entries up to its own, or of all if they are not what it is made of."""
+        """Track a snapshot, which replaces the entries up to its index, or all entries if they conflict with it."""
         self._snapshot = snapshot
         at = snapshot.index - self._live[0][1].index if self._live else 0
         if at < 0:
-            # It is read again, and what it covers was deleted for the sake of a later one, which will tell.
+            # This is a replay, and the covered entries were deleted for a later snapshot, whose record will decide.
             self._covered_at = None
             return
         agrees = 0 <= at < len(self._live) and self._live[at][1].term == snapshot.term
@@ -236,7 +233,7 @@ class DiskLog:
 
 @contextmanager
 def _explained(directory: Path) -> Iterator[None]:
-    """What is wrong with the files, and what to do about it. A server of a cluster need not be restored."""
+    """Convert file errors, and add a hint to rejoin the cluster rather than restore the files."""
     try:
         yield
     except (LogDamagedError, LogFailedError) as error:

@@ -1,14 +1,15 @@
-"""A running Raft server: one thread that drives the core, and persists before it answers.
+"""This module runs a Raft server: one thread drives the core, and persists state before it replies.
 
     driver = Driver(1, storage, application, transport)
-    driver.start()                        # the transport calls driver.receive(message) for what comes
-    driver.append(command, term, note)    # on the leader: `note` is told at once where it stands
+    driver.start()                        # the transport calls driver.receive(message) for incoming messages
+    driver.append(command, term, note)    # on the leader: the callback immediately gets the new entry
 
-Promises: `application.deliver` is called in this one thread, with every committed entry in the order of the log, and
-with the same ones on every server. A disk that fails ends the driver: whatever it said later could contradict what it
-said before. One that is full makes it wait, as deaf and dumb as if it were gone, until there is room.
-Leaves to others: who is where on the network (the transport), what entries mean, and who waits for them (`node.py` for
-the coordination store, `replication/journal.py` for the database).
+That thread calls `application.deliver` with every committed entry in log order, identically on every server. A disk
+failure stops the driver, since its later messages could contradict earlier ones. On a full disk it neither sends nor
+receives until space is available.
+
+The transport handles addresses. The application interprets entries and tracks who waits for them (`node.py` for the
+coordination store, `replication/journal.py` for the database).
 """
 
 from __future__ import annotations
@@ -34,11 +35,11 @@ from .messages import Append, Entry, HardState, Message, Persisted, Snapshot, Ti
 from .state import Reason, Refused, Settings
 
 TICK_S = 0.05
-"""With the default settings a leader speaks every 100 ms, and a follower campaigns after 500 to 1000 ms of silence."""
+"""By default a leader sends heartbeats every 100 ms, and a follower campaigns after 500 to 1000 ms of silence."""
 WAITING_MAX = 10_000
-"""Messages that may wait for the thread. More are dropped, as the network might have."""
+"""At most this many messages queue for the thread. Further ones are dropped, as the network might drop them."""
 _DISK_PATIENCE_S = 2.0
-"""How long the disk may take for one write before this server counts as gone: others may have better ones."""
+"""If one disk write takes longer than this, the server falls silent, since another may have a better disk."""
 _QUIESCENT_TICK_S = 2.0
 """The application's deadlines pass even while the core ignores ticks."""
 _CHANGE_AGAIN_S = 0.1
@@ -46,44 +47,45 @@ _DISK_FULL = "53100"
 
 
 class Transport(Protocol):
-    """The way to the other servers."""
+    """A `Transport` carries messages to the other servers."""
 
     def send(self, to: int, message: bytes, *, in_order: bool) -> None:
-        """Have a message arrive, or not. Does not block and does not raise.
+        """Send a message on a best-effort basis, without blocking or raising.
 
-        in_order: it should not overtake others of this kind, which may be long; the rest should wait for none of them.
+        Messages with `in_order`, which may be large, should not overtake each other. Other messages should not wait for
+        them.
         """
         ...
 
 
 class Storage(Protocol):
-    """What a server keeps over restarts (`disk_log.py`). Raises errors of duckraft when the disk fails.
+    """`Storage` persists a server's state (`disk_log.py`). It raises duckraft errors when the disk fails.
 
-    After a 53100 the same is asked for again, until there is room for all of it.
+    After SQLSTATE 53100 (disk full), the driver retries the same call until it succeeds.
     """
 
     def read(self) -> Persisted:
-        """What was kept."""
+        """Return the persisted state."""
         ...
 
     def save(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry], *, sync: bool
     ) -> None:
-        """Keep all this; with `sync`, it is durable when this returns. A snapshot takes the place of the log."""
+        """Persist the arguments, durably on return if `sync` is set. A snapshot replaces the log."""
         ...
 
     def close(self) -> None:
-        """Give everything up."""
+        """Release all resources."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """How a server sees itself and, if it leads, its followers.
+    """A `Status` is a server's view of itself and, if it leads, of its followers.
 
-    leader: if it is known. committed: the commit index. membership: the latest that is committed. matches: the index up
-    to which each follower is known to have the log; empty if this server does not lead. failure: what ended it.
-    is_full: whether it waits for room on its disk; it neither leads nor follows then.
+    `leader` is None if unknown. `committed` is the commit index, and `membership` the latest committed one. `matches`
+    has each follower's match index, and is empty unless this server leads. `failure` says why the server stopped.
+    `is_full` means that it waits for disk space, and meanwhile neither leads nor follows.
     """
 
     id: int
@@ -97,50 +99,52 @@ class Status:
     failure: str | None = None
     is_full: bool = False
     durable_index: int = 0
-    """Up to where the log is on this server's disk; others may have committed more."""
+    """The log is on this server's disk up to this index. Other servers may have committed more."""
     is_quiescent: bool = False
 
     @property
     def leads(self) -> bool:
-        """Whether this server is the leader."""
+        """Return whether this server is the leader."""
         return self.leader == self.id
 
 
 class Application(Protocol):
-    """Who the log is for. Called by the driver's thread only, which does nothing else meanwhile."""
+    """An `Application` consumes the log. Only the driver's thread calls it, and is blocked during each call."""
 
     def installing(self, snapshot: Snapshot) -> None:
-        """The leader's snapshot is about to take the place of the log. An error that this raises ends the driver."""
+        """Prepare for the leader's snapshot to replace the log. An error raised here stops the driver."""
         ...
 
     def handing_over(self) -> None:
-        """Another server may lead from now on, without waiting for the others' patience to end: this one is about to
-        tell it to, or to vote in a later term."""
+        """Prepare for another server to lead without waiting for an election timeout.
+
+        This server is about to send TimeoutNow, or to vote in a later term.
+        """
         ...
 
     def deliver(self, ready: Ready) -> None:
-        """All of `ready` is durable: restore its snapshot, take its committed entries and reads."""
+        """Process a `ready` that is now durable: restore its snapshot, and take its committed entries and reads."""
         ...
 
     def shown(self) -> int | None:
-        """As `Raft.shows`. Whoever says an index has to wake the driver when there is a greater one."""
+        """Return the index for `Raft.shows`. Unless it is None, wake the driver whenever it grows."""
         ...
 
     def snapshot(self) -> tuple[int, bytes] | None:
-        """If the log is to be compacted now: up to which applied entry, and the state after it."""
+        """Return an applied index and the state after it if the log should be compacted now, and otherwise None."""
         ...
 
     def ticked(self, status: Status) -> None:
-        """Time has passed, or the status has changed."""
+        """Handle a tick or a status change."""
         ...
 
     def ended(self) -> None:
-        """There will be nothing more."""
+        """Handle the end of the driver. No further calls follow."""
         ...
 
 
 class Driver:
-    """Running between `start` and `close`. All methods may be called by several threads at once."""
+    """A `Driver` runs between `start` and `close`. It is thread-safe."""
 
     def __init__(
         self,
@@ -160,22 +164,22 @@ class Driver:
         self._tick_s = tick_s
         self._raft = Raft(id_, self._settings, random.Random(), storage.read())
         self._core = threading.Lock()
-        """Held while the core is called."""
+        """This lock guards every call into the core."""
         self._calls: SimpleQueue[Callable[[], None]] = SimpleQueue()
         self._failure: str | None = None
         self._closing = False
         self._ended = False
         self._end_lock = threading.Lock()
-        """Held while something is asked for or the thread ends, so that no question comes after the last answer."""
+        """This lock serializes requests with the thread's exit, so that none is queued after the final drain."""
         self._votes_from_s = 0.0
         self._hesitates = False
         self._advice = (False, 0)
         self._unsaved: Ready | None = None
-        """What the disk had no room for."""
+        """This Ready could not be saved because the disk was full."""
         self._writes_since_s: float | None = None
-        """Since when the thread waits for the disk, if it does."""
+        """This is the start time of the disk write in progress, if any."""
         self._has_written = threading.Event()
-        """Set for the pulse, which rests while there is nothing for the disk."""
+        """This event wakes the pulse thread, which sleeps while there are no disk writes."""
         self._closed = threading.Event()
         self._status = self._present_status()
         self._id = id_
@@ -183,11 +187,11 @@ class Driver:
 
     @property
     def silence_s(self) -> float:
-        """How long a follower that has heard its leader helps nobody to depose it."""
+        """Return how long a follower refuses to help depose its leader after hearing from it."""
         return self._settings.election_ticks * self._tick_s
 
     def set_times(self, heartbeat_s: float, failure_s: float) -> None:
-        """How often a leader speaks, and what silence followers bear; to be the same on all servers."""
+        """Set the heartbeat interval and the election timeout, which must be the same on all servers."""
         self._tick_s = heartbeat_s / 2
         settings = replace(
             self._settings, heartbeat_ticks=2, election_ticks=max(2, round(failure_s / self._tick_s))
@@ -197,13 +201,13 @@ class Driver:
             self.call(lambda raft: raft.go_by(settings))
 
     def hesitate(self, hesitates: bool) -> None:
-        """Whether this server should lead only if no other one campaigns."""
+        """Set whether this server should lead only if no other server campaigns."""
         if hesitates != self._hesitates:
             self._hesitates = hesitates
             self.call(lambda raft: raft.hesitate(hesitates))
 
     def advise(self, *, may_quiesce: bool, slack_s: float) -> None:
-        """What a failure detector knows: as `Raft.allow_quiescence` and `Raft.tolerate`."""
+        """Pass the failure detector's findings to `Raft.allow_quiescence` and `Raft.tolerate`."""
         slack_ticks = round(slack_s / self._tick_s)
         if (may_quiesce, slack_ticks) != self._advice:
             self._advice = may_quiesce, slack_ticks
@@ -211,16 +215,16 @@ class Driver:
             self.call(lambda raft: raft.allow_quiescence(may_quiesce))
 
     def lose_contact(self, server: int) -> None:
-        """As `Raft.lose_contact`."""
+        """Report a lost connection; see `Raft.lose_contact`."""
         self.call(lambda raft: raft.lose_contact(server))
 
     def start(self) -> None:
-        """Begin to take part."""
+        """Start the driver's threads."""
         for work, name in ((self._run, "raft"), (self._beat, "pulse")):
             self._threads.append(start_thread(work, name=f"duckraft-{name}-{self._id}", daemon=True))
 
     def close(self) -> None:
-        """Stop. Closing twice is fine."""
+        """Stop the threads and close the storage. This is idempotent."""
         self._closing = True
         self.wake()
         self._closed.set()
@@ -230,16 +234,16 @@ class Driver:
         self._storage.close()
 
     def status(self) -> Status:
-        """How things were a moment ago."""
+        """Return the last published status, which may be slightly stale."""
         return self._status
 
     @property
     def failure(self) -> str | None:
-        """What ended it, but for `close`."""
+        """Return why the driver failed, or None if it is running or was closed normally."""
         return self._failure
 
     def receive(self, message: bytes) -> None:
-        """Bytes came from another server. Raises Malformed for what no server sends; nothing happens then."""
+        """Accept a message from another server. Raises Malformed, with no effect, if it is invalid."""
         decoded = decode_message(message)
         if self._is_at_disk() and self._take_light(lambda raft: raft.step_light(decoded)):
             return
@@ -247,9 +251,9 @@ class Driver:
             self._calls.put(partial(self._step, decoded))
 
     def append(self, data: bytes, term: int, note: Callable[[Entry], None]) -> None:
-        """On the leader of a term, have a command committed. Raises Refused.
+        """Append a command as the leader of `term`. Raises Refused.
 
-        note: told where it stands in the log, before anything can have become of it. It must not call the driver.
+        `note` is called with the new entry before it can be committed or lost, and must not call the driver.
         """
         with self._core:
             if self._unsaved is not None:
@@ -262,30 +266,30 @@ class Driver:
         self.wake()
 
     def uncommitted_bytes(self) -> int:
-        """How much this server has taken as the leader that is not committed yet."""
+        """Return the size of the commands that this server has accepted as the leader but not yet committed."""
         with self._core:
             role = self._raft.role
             return role.uncommitted_bytes if isinstance(role, Leader) else 0
 
     def entry(self, index: int) -> Entry | None:
-        """An entry of the log; None if the log begins behind it."""
+        """Return the log entry at `index`, or None if it has been compacted."""
         with self._core:
             log = self._raft.log
             return log.entries(index, index)[0] if index >= log.first_index else None
 
     def entries_after(self, index: int) -> Sequence[Entry]:
-        """The entries behind an index that the log has still."""
+        """Return the entries after `index` that have not been compacted."""
         with self._core:
             log = self._raft.log
             return log.entries(max(index + 1, log.first_index), log.last_index)
 
     def snapshot(self) -> Snapshot:
-        """What stands in the place of the beginning of the log."""
+        """Return the snapshot that replaces the start of the log."""
         with self._core:
             return self._raft.log.snapshot
 
     def call(self, call: Callable[[Raft], None]) -> bool:
-        """Have the thread call the core, soon; False if it has ended."""
+        """Queue a call into the core for the driver's thread. Return False if the thread has ended."""
         with self._end_lock:
             if self._ended:
                 return False
@@ -293,15 +297,15 @@ class Driver:
             return True
 
     def wake(self) -> None:
-        """Have the thread look what there is to do."""
+        """Wake the driver's thread to check for work."""
         self._calls.put(_nothing)
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """Return when the change is committed; ask again and again until it is.
+        """Propose a membership change repeatedly until it is committed.
 
-        A leader that is to be removed hands over first. A learner is promoted when it has caught up.
-        Raises StoreUnavailableError when the time is up: the change may still be made; and ProgrammingError if this
-        server is to remove itself, since one that was removed is not told.
+        A leader that is to be removed hands over first. A learner is promoted when it has caught up. Raises
+        StoreUnavailableError on timeout, in which case the change may still happen. Raises ProgrammingError if this
+        server is to remove itself, since a removed server is not notified.
         """
         if change == Change(ChangeKind.REMOVE, self.id):
             raise ProgrammingError(
@@ -319,17 +323,17 @@ class Driver:
             time.sleep(_CHANGE_AGAIN_S)
 
     def transfer_leadership(self, to: int) -> None:
-        """If this server leads, have another voter take over soon. It may fail; `status` tells."""
+        """Start a leadership transfer if this server leads. Check `status` to see whether it succeeds."""
         self.call(lambda raft: raft.transfer_leadership(to))
 
-    # While the thread waits for the disk, others do what must not.
+    # While the driver's thread waits for the disk, other threads do the work that cannot wait.
 
     def _is_at_disk(self) -> bool:
         since_s = self._writes_since_s
         return since_s is not None and time.monotonic() - since_s < _DISK_PATIENCE_S
 
     def _beat(self) -> None:
-        """Let time pass for a leader whose disk takes long: its followers would campaign."""
+        """Tick a leader during a slow disk write, so that its followers do not start an election."""
         while self._has_written.wait():
             self._has_written.clear()
             if self._closed.wait(self._tick_s):
@@ -341,7 +345,10 @@ class Driver:
                     self._take_light(Raft.tick_light)
 
     def _take_light(self, call: Callable[[Raft], bool | None]) -> bool:
-        """Call the core, and send what need not wait for the disk. Returns False if the core says so."""
+        """Call the core, and send the messages that need not wait for the disk.
+
+        Return whether the call was accepted.
+        """
         with self._core:
             if self._unsaved is not None or self._ended or call(self._raft) is False:
                 return False
@@ -349,10 +356,10 @@ class Driver:
         self._send(messages)
         return True
 
-    # All below is done by the thread.
+    # The methods below run in the driver's thread.
 
     def _run(self) -> None:
-        # Before it was stopped, this server may have heard a leader, who may rely on that (see `silence_s`).
+        # Before its restart, this server may have heard from a leader that still relies on that (see `silence_s`).
         if self._status.term:
             self._votes_from_s = time.monotonic() + self.silence_s
         try:
@@ -361,7 +368,7 @@ class Driver:
                 rest_s = _QUIESCENT_TICK_S if self._status.is_quiescent else 0.0
                 self._take_calls(tick_at_s + rest_s - time.monotonic())
                 if (now_s := time.monotonic()) >= tick_at_s:
-                    # Ticks that were missed are not made up for: what others said meanwhile has to be heard first.
+                    # Missed ticks are skipped, because the messages that arrived meanwhile must be processed first.
                     tick_at_s = now_s + self._tick_s
                     self._tick()
                 if self._unsaved is None:
@@ -376,11 +383,11 @@ class Driver:
             with self._core:
                 self._raft.tick()
         else:
-            self._do_what_is_ready()  # There may be room again.
+            self._do_what_is_ready()  # Disk space may be available again.
         self._application.ticked(self._status)
 
     def _take_calls(self, wait_s: float) -> None:
-        """Wait for a call, then make all that there are by then: more may keep coming, and time passes."""
+        """Wait for a call, then run only the calls queued by then, so that a steady stream cannot starve ticks."""
         with suppress(Empty):
             self._make(self._calls.get(timeout=max(0.0, wait_s)))
             for _ in range(self._calls.qsize()):
@@ -415,7 +422,7 @@ class Driver:
                 with self._core:
                     self._raft.advance()
                 if writes or ready.committed:
-                    # More may follow from that, but what others have said meanwhile comes first, and so does time.
+                    # More work may follow, but pending messages and ticks come first.
                     self.wake()
         if self._unsaved is None:
             self._compact()
@@ -425,7 +432,7 @@ class Driver:
             self._application.ticked(self._status)
 
     def _next_ready(self) -> Ready | None:
-        """What is to be done next; what need not wait for the disk is done."""
+        """Return the next Ready, or None, after doing the parts that need not wait for the disk."""
         shown = self._application.shown()
         with self._core:
             self._raft.shows(shown)
@@ -443,13 +450,13 @@ class Driver:
         if wanted is not None:
             with self._core:
                 snapshot = self._raft.compact(*wanted)
-            # If there is no room for it, the log on the disk stays longer, until the next one.
+            # If the disk is full, the on-disk log stays uncompacted until the next snapshot.
             self._save(None, snapshot, (), sync=True)
 
     def _save(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry], *, sync: bool
     ) -> bool:
-        """Keep all this; whether the disk had room for it."""
+        """Persist the arguments. Return False if the disk is full."""
         self._writes_since_s = time.monotonic()
         self._has_written.set()
         try:
@@ -466,7 +473,7 @@ class Driver:
         for message in messages:
             if isinstance(message, TimeoutNow):
                 self._application.handing_over()
-            # An Append that overtakes the one before it looks as if that were lost, and then all is sent again.
+            # If an Append overtakes its predecessor, that one looks lost and everything is retransmitted.
             self._transport.send(message.to, encode_message(message), in_order=isinstance(message, Append))
 
     def _end(self) -> None:
@@ -476,7 +483,7 @@ class Driver:
             self._ended = True
         with suppress(Empty):
             while True:
-                # Perhaps what has ended it comes again; others are to be told all the same.
+                # The fatal error may recur, but the remaining callers must still be answered.
                 with suppress(Error):
                     self._make(self._calls.get_nowait())
         self._status = self._present_status()
@@ -503,7 +510,7 @@ class Driver:
 
 
 def _nothing() -> None:
-    """A call that only wakes the thread."""
+    """Do nothing. Queueing this call wakes the thread."""
 
 
 def _is_done(change: Change, membership: Membership) -> bool:

@@ -1,7 +1,6 @@
-"""A follower takes the leader's entries and snapshots over, and campaigns when it hears of no leader for too long.
+"""A follower accepts the leader's entries and snapshots, and campaigns after an election timeout.
 
-Learners are followers, too; they have no vote and never campaign.
-Leaves to others: terms, and votes for others (`core.py`).
+Learners are followers too, but have no vote and never campaign. `core.py` handles terms and grants votes.
 """
 
 from __future__ import annotations
@@ -27,12 +26,12 @@ from .messages import (
 from .state import Next, ReadState, State
 
 _TURN_TICKS = 4
-"""Enough for an election, whose votes go to the disks."""
+"""This many ticks suffice for one election, including the disk writes of its votes."""
 
 
 @dataclass(slots=True)
 class _Incoming:
-    """A snapshot of which some pieces have come."""
+    """An `_Incoming` is a partly received snapshot."""
 
     last_index: int
     last_term: int
@@ -40,14 +39,14 @@ class _Incoming:
 
 
 class Follower:
-    """A server that follows the leader, once it knows one."""
+    """A `Follower` follows the leader, once it knows one."""
 
     def __init__(self, state: State) -> None:
         self._state = state
         self._ticks_silent = 0
         self._timeout = state.election_timeout()
         self._turn: int | None = None
-        """Takes the place of the timeout while the leader seems gone."""
+        """This replaces the timeout while the leader seems to be down."""
         self._incoming: _Incoming | None = None
 
     def tick(self) -> Next | None:
@@ -59,13 +58,13 @@ class Follower:
         return Next.PRE_CANDIDATE if self._state.may_campaign else None
 
     def wait_again(self) -> None:
-        """Begin to wait for the leader anew, for as long as chance has it."""
+        """Restart the election timer with a new random timeout."""
         self._ticks_silent = 0
         self._timeout = self._state.election_timeout()
         self._turn = None
 
     def miss_leader(self) -> None:
-        """Unless the leader is heard again, campaign as early as others may vote: one voter after the other."""
+        """Schedule a campaign for as soon as other servers may vote, staggered by ID. Hearing the leader cancels it."""
         state = self._state
         if state.may_campaign and not state.hesitates:
             before = sum(
@@ -107,7 +106,7 @@ class Follower:
         return None
 
     def _hear(self, message: Message) -> None:
-        """There is a sign of life of the leader of this term."""
+        """Record that this term's leader is alive."""
         state = self._state
         invariant(state.leader in (None, message.sender), "there is one leader in a term")
         state.leader = message.sender
@@ -123,7 +122,7 @@ class Follower:
             self.wake()
 
     def _check_has(self, index: int) -> None:
-        """Raise LogDamagedError if this log lacks an entry that the leader has from it that it was durable here."""
+        """Raise LogDamagedError if the log lacks an entry that this server has acknowledged as durable."""
         last = self._state.log.last_index
         if index > last:
             raise LogDamagedError(
@@ -136,7 +135,7 @@ class Follower:
         return HeartbeatReply(self._state.id, message.sender, self._state.term, message.round)
 
     def _append(self, message: Append) -> AppendReply:
-        """Take entries over (section 3.5), and say up to which index this log is now the leader's."""
+        """Append the leader's entries (section 3.5), and reply with the index up to which the logs match."""
         state, log = self._state, self._state.log
         if message.previous_index < log.committed:
             return AppendReply(state.id, message.sender, state.term, accepted=True, index=log.committed)
@@ -156,10 +155,10 @@ class Follower:
         return AppendReply(state.id, message.sender, state.term, accepted=True, index=agreed)
 
     def _install(self, message: InstallSnapshot) -> AppendReply | SnapshotReply:
-        """Take a piece of a snapshot over. Pieces come one by one; one that does not fit is asked for again."""
+        """Accept a snapshot chunk. Chunks arrive one at a time, and the reply requests the expected offset."""
         state, log = self._state, self._state.log
         if log.term_at(message.last_index) == message.last_term:
-            # The log has it all; what comes behind it is worth keeping (section 5.1).
+            # The log already covers the snapshot, and its later entries are worth keeping (section 5.1).
             log.commit_to(message.last_index)
         if message.last_index <= log.committed:
             self._incoming = None

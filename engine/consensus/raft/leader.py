@@ -1,8 +1,7 @@
 """A leader replicates its log, commits what a quorum has, serves reads and changes the membership.
 
-Messages that only say what others will say better are put off: `flush` sends what has gathered, so that many proposals
-share one Append and many reads one round of heartbeats.
-Leaves to others: what it knows of each follower (`progress.py`), reads that wait (`reads.py`), terms (`core.py`).
+Messages are deferred until `flush`, so that many proposals share one Append and many reads share one round of
+heartbeats. `progress.py` tracks the followers, `reads.py` the waiting reads, and `core.py` the terms.
 """
 
 from __future__ import annotations
@@ -31,11 +30,11 @@ from .reads import Read, Reads
 from .state import Next, ReadState, Reason, Refused, Settings, State
 
 _IDLE_TIMEOUTS = 2
-"""A leader quiesces after so many election timeouts without work."""
+"""A leader quiesces after this many election timeouts without work."""
 
 
 class Leader:
-    """A server that leads in the present term. followers: what it knows of each other member."""
+    """A `Leader` leads in the current term. `followers` has the progress of every other member."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -59,12 +58,12 @@ class Leader:
 
     @property
     def uncommitted_bytes(self) -> int:
-        """Of the commands that it has taken and not committed yet."""
+        """Return the size of the commands that are accepted but not yet committed."""
         return self._uncommitted_bytes
 
     @property
     def has_committed(self) -> bool:
-        """Whether an entry of this term is committed, and with it all that was committed before (section 6.4)."""
+        """Return whether an entry of this term is committed, and with it all earlier commits (section 6.4)."""
         return self._state.log.term_at(self._state.log.committed) == self._state.term
 
     # Time
@@ -73,7 +72,7 @@ class Leader:
         return True
 
     def wait_again(self) -> None:
-        """Begin to wait anew for signs of life of most servers."""
+        """Restart the CheckQuorum timer."""
         self._check_ticks_left = self._settings.election_ticks + self._state.slack_ticks
 
     def wake(self) -> None:
@@ -99,7 +98,7 @@ class Leader:
         return None
 
     def _is_idle(self) -> bool:
-        """Whether heartbeats have nothing to repair. A learner that restarts would never ask for a leader."""
+        """Return whether heartbeats are unnecessary. Learners need them, as a restarted one never seeks a leader."""
         state, last = self._state, self._state.log.last_index
         return (
             state.may_quiesce
@@ -117,7 +116,7 @@ class Leader:
         ]
 
     def _hears_quorum(self) -> bool:
-        """CheckQuorum (section 6.2): whether a quorum has been heard from since this was last asked."""
+        """Return whether a quorum has been heard from since the last call (CheckQuorum, section 6.2)."""
         active = [follower for follower, progress in self._followers.items() if progress.active]
         for progress in self._followers.values():
             progress.active = False
@@ -139,11 +138,11 @@ class Leader:
         self._state.append(kind, data)
 
     def change(self, change: Change) -> None:
-        """Append a change of the membership, which is in force at once (section 4.1). Raises Refused."""
+        """Append a membership change, which takes effect immediately (section 4.1). Raises Refused."""
         state, memberships = self._state, self._state.log.memberships
         if not self.has_committed:
-            # Else the changes of two leaders, neither of them committed, could be under way at the same time, and
-            # their quorums need not meet: the flaw of this algorithm that was found in 2015.
+            # Otherwise two leaders could have uncommitted changes at the same time, whose quorums need not overlap.
+            # This flaw of the algorithm was found in 2015.
             raise Refused(Reason.TOO_EARLY)
         if memberships.latest_index > state.log.committed:
             raise Refused(Reason.CHANGE_PENDING)
@@ -151,7 +150,7 @@ class Leader:
         if after is None:
             raise Refused(Reason.NO_CHANGE)
         if change.server == state.id:
-            # A leader that is no member would have to go on until its removal is committed (section 4.2.2).
+            # A leader that removed itself would have to keep leading until the removal is committed (section 4.2.2).
             self.transfer(max(after.voters, key=lambda voter: self._followers[voter].match))
             raise Refused(Reason.LEADER)
         if change.kind is ChangeKind.PROMOTE and not self._has_caught_up(change.server):
@@ -160,7 +159,7 @@ class Leader:
         self._follow_membership()
 
     def transfer(self, to: int) -> None:
-        """Have another voter take over (section 3.10). Raises Refused."""
+        """Transfer leadership to another voter (section 3.10). Raises Refused."""
         if to == self._state.id or to not in self._state.log.memberships.latest.voters:
             raise Refused(Reason.NOT_A_VOTER)
         if self._successor is not None:
@@ -170,22 +169,22 @@ class Leader:
         self._hand_over_if_ready(to, self._followers[to])
 
     def read(self, requester: int, context: int) -> None:
-        """Find an index at which a read that came now may be served (section 6.4)."""
+        """Queue a request for a read index (section 6.4)."""
         self._reads.add(Read(requester, context))
         self._idle_ticks = 0
 
     def _has_caught_up(self, learner: int) -> bool:
-        """Whether a learner would not hold commits up for long (section 4.2.1)."""
+        """Return whether a learner is current enough not to delay commits (section 4.2.1)."""
         progress = self._followers[learner]
         return progress.phase is Phase.REPLICATE and progress.match >= self._state.log.committed
 
     def _follow_membership(self) -> None:
-        """Replicate to the members of the latest membership, and to nobody else."""
+        """Replicate to exactly the members of the latest membership."""
         others = self._state.log.memberships.latest.members - {self._state.id}
         for follower in self._followers.keys() - others:
             del self._followers[follower]
         for follower in sorted(others - self._followers.keys()):
-            # Taken for active, so that nobody is missed before it could say anything.
+            # A new follower starts as active, so that CheckQuorum does not miss it before it can reply.
             self._followers[follower] = Progress(self._state.log.last_index + 1, active=True)
 
     # Messages
@@ -193,7 +192,7 @@ class Leader:
     def receive(self, message: Message) -> Next | None:
         progress = self._followers.get(message.sender)
         if progress is None:
-            return None  # Not a member, or no longer.
+            return None  # The sender is not a member.
         progress.active = True
         match message:
             case AppendReply(accepted=True):
@@ -209,7 +208,7 @@ class Leader:
         return None
 
     def _serve(self, request: Message) -> None:
-        """What a follower asks for its driver. One that is refused hears nothing, and will ask again."""
+        """Handle a request forwarded by a follower. A rejected request gets no reply, and will be retried."""
         try:
             match request:
                 case Proposal():
@@ -240,7 +239,7 @@ class Leader:
         if progress.phase is Phase.SNAPSHOT:
             self._send_piece(message.sender, progress)
         elif progress.phase is Phase.REPLICATE and progress.match < self._state.log.last_index:
-            # Perhaps a message was lost. An empty one behind it shows that: it is rejected.
+            # An Append may have been lost. If so, the follower rejects this empty one.
             self._send_append(message.sender, progress, empty=True)
 
     def _piece_wanted(self, message: SnapshotReply, progress: Progress) -> None:
@@ -260,7 +259,7 @@ class Leader:
     # Committing
 
     def advance_commit(self) -> None:
-        """Commit what a quorum has (section 3.5), if it is of this term (3.6.2). This server counts what is durable."""
+        """Commit the entries of this term that a quorum has (sections 3.5, 3.6.2). Locally, only durable ones count."""
         state, log = self._state, self._state.log
         voters = log.memberships.latest.voters
         matches = sorted(log.stable if id_ == state.id else self._followers[id_].match for id_ in voters)
@@ -268,12 +267,12 @@ class Leader:
         if agreed > log.committed and self._may_count(agreed):
             for entry in log.entries(log.committed + 1, agreed):
                 self._uncommitted_bytes -= len(entry.data)
-            # Those of earlier leaders were not counted.
+            # The entries of earlier leaders were not counted.
             self._uncommitted_bytes = max(0, self._uncommitted_bytes)
             log.commit_to(agreed)
 
     def _may_count(self, index: int) -> bool:
-        """Whether an entry is committed once a quorum has it. Those of earlier terms are not (section 3.6.2)."""
+        """Return whether a quorum suffices to commit an entry, which it does only in this term (section 3.6.2)."""
         return self._state.log.term_at(index) == self._state.term
 
     def _serve_reads(self) -> None:
@@ -293,7 +292,7 @@ class Leader:
     # Sending
 
     def flush(self) -> None:
-        """Send what has gathered: entries, the commit index, a round of heartbeats."""
+        """Send the pending entries, commit index and round of heartbeats."""
         log, told, settings = self._state.log, self._state.told, self._settings
         for follower, progress in self._followers.items():
             while progress.is_due(log.last_index, settings):
@@ -314,7 +313,7 @@ class Leader:
             )
 
     def _send_append(self, to: int, progress: Progress, *, empty: bool = False) -> None:
-        """Send the next entries, or with `empty` none; a snapshot if the follower needs entries that are gone."""
+        """Send the next entries, or none with `empty`. Send a snapshot if the follower needs compacted entries."""
         state, log = self._state, self._state.log
         previous = progress.next - 1
         previous_term = log.term_at(previous)
@@ -322,7 +321,7 @@ class Leader:
             progress.begin_snapshot(log.snapshot)
             self._send_piece(to, progress)
             return
-        # Where the logs part is asked without entries: they would be sent in vain, again with each heartbeat.
+        # A probe for where the logs diverge has no entries, which would be resent in vain with each heartbeat.
         is_probe = progress.phase is Phase.PROBE
         entries = () if empty or is_probe else log.batch(progress.next, self._settings.append_bytes_max)
         last = previous + len(entries)
@@ -331,7 +330,7 @@ class Leader:
         progress.commit_sent = max(progress.commit_sent, min(last, state.told))
 
     def _send_piece(self, to: int, progress: Progress) -> None:
-        """Send the piece of the snapshot that the follower lacks."""
+        """Send the snapshot chunk that the follower needs next."""
         state, snapshot, offset = self._state, progress.snapshot, progress.offset
         if snapshot is not None:
             piece = snapshot.data[offset : offset + self._settings.snapshot_chunk_bytes]

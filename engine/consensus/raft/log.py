@@ -1,9 +1,9 @@
-"""The log of one server, in memory: its entries since the last snapshot, and how far they are durable and committed.
+"""This module holds a server's in-memory Raft log, and tracks how far it is durable and committed.
 
-A coordination store is small, so all entries that were not compacted stay in memory; the disk has them for the next
-start only.
-Promises: entries have consecutive indexes; a committed entry is never removed or replaced (InternalError).
-Leaves to others: when to commit (`leader.py`, `follower.py`), making entries durable (`disk_log.py`).
+A coordination store is small, so all uncompacted entries stay in memory. The disk is read only at startup.
+
+Entries have consecutive indexes, and a committed entry is never removed or replaced (InternalError). `leader.py` and
+`follower.py` decide when to commit, and `disk_log.py` makes entries durable.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from .messages import Entry, EntryKind, Persisted, Snapshot
 
 
 class Log:
-    """The log. Indexes: snapshot.index ≤ applied ≤ committed ≤ last_index, and stable ≤ last_index.
+    """A `Log` maintains snapshot.index ≤ applied ≤ committed ≤ last_index, and stable ≤ last_index.
 
-    snapshot: the latest one. stable: entries up to it are durable here. committed: known to be committed.
-    applied: handed to the state machine. memberships: what the entries say of it.
+    Entries are durable locally up to `stable`, known to be committed up to `committed`, and handed to the state machine
+    up to `applied`. `snapshot` is the latest snapshot, and `memberships` tracks the membership entries.
     """
 
     def __init__(self, persisted: Persisted) -> None:
@@ -32,27 +32,27 @@ class Log:
         self.last_index = snapshot.index + len(self._entries)
         self.last_term = self._entries[-1].term if self._entries else snapshot.term
         self.stable = self.last_index
-        # `Raft.ready` keeps no commit index beyond what is durable; duckraft once did, and the rest may be missing.
+        # `Raft.ready` persists no commit index beyond the durable log, but files of older versions may have one.
         self.committed = min(max(persisted.hard_state.commit, snapshot.index), self.last_index)
         self.applied = snapshot.index
 
     @property
     def first_index(self) -> int:
-        """The index of the first entry that is still there, or would be."""
+        """Return the first index that has not been compacted, even if it has no entry yet."""
         return self._base_index + 1
 
     def term_at(self, index: int) -> int | None:
-        """The term of an entry; None if it was compacted or is not there yet."""
+        """Return the term of an entry, or None if it was compacted or does not exist yet."""
         if self._base_index < index <= self.last_index:
             return self._entries[index - self._base_index - 1].term
         return self._base_term if index == self._base_index else None
 
     def entries(self, first: int, last: int) -> Sequence[Entry]:
-        """The entries from `first` to `last`, which are there."""
+        """Return the entries from `first` through `last`, which must exist."""
         return self._entries[first - self._base_index - 1 : last - self._base_index]
 
     def batch(self, first: int, bytes_max: int) -> tuple[Entry, ...]:
-        """Entries from `first` on, as many as have so many bytes of data together, but at least one if it is there."""
+        """Return entries from `first` on with up to `bytes_max` of data, but at least one if any exists."""
         start = stop = first - self._base_index - 1
         total_bytes = 0
         while stop < len(self._entries):
@@ -63,20 +63,20 @@ class Log:
         return tuple(self._entries[start:stop])
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
-        """Whether a log that ends so has everything that is committed here (section 3.6.1)."""
+        """Return whether a log with this last entry is at least as up to date as this log (section 3.6.1)."""
         return (last_term, last_index) >= (self.last_term, self.last_index)
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Add entries behind the last one."""
+        """Add entries at the end of the log."""
         if entries:
             self._entries.extend(entries)
             self.last_index, self.last_term = entries[-1].index, entries[-1].term
             self._note_memberships(entries)
 
     def merge(self, previous_index: int, previous_term: int, entries: Sequence[Entry]) -> bool:
-        """Take entries of the leader over; what contradicts them is removed (section 3.5).
+        """Merge the leader's entries into the log, removing conflicting ones (section 3.5).
 
-        Returns whether the log has the entry before them; if not, nothing is changed.
+        Return False, changing nothing, if the log lacks the preceding entry.
         """
         if self.term_at(previous_index) != previous_term:
             return False
@@ -88,21 +88,24 @@ class Log:
         return True
 
     def last_agreeing(self, index: int, term: int) -> tuple[int, int]:
-        """The last entry up to `index` whose term is at most `term`, as (index, term): nothing behind it can agree
-        with a log that has `term` at `index` (section 5.3 of the paper). Term 0 if it was compacted."""
+        """Return (index, term) of the last entry up to `index` whose term is at most `term`.
+
+        No later entry can match a log that has `term` at `index` (section 5.3 of the paper). The term is 0 if the entry
+        was compacted.
+        """
         index = min(index, self.last_index)
         while (found := self.term_at(index)) is not None and found > term:
             index -= 1
         return index, found or 0
 
     def commit_to(self, index: int) -> None:
-        """Entries up to this index are committed."""
+        """Mark the entries up to `index` as committed."""
         if index > self.committed:
             invariant(index <= self.last_index, "only what is in the log is committed")
             self.committed = index
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Take the leader's snapshot in place of all entries."""
+        """Replace all entries with the leader's snapshot."""
         invariant(snapshot.index > self.committed, "a snapshot never goes back")
         self.snapshot = snapshot
         self._base_index, self._base_term = snapshot.index, snapshot.term
@@ -112,9 +115,9 @@ class Log:
         self.stable = self.committed = self.applied = snapshot.index
 
     def compact(self, index: int, data: bytes, trailing: int, trailing_bytes: int) -> Snapshot:
-        """Make a snapshot of the state after `index`, which was applied, and drop entries that it covers.
+        """Make a snapshot of the state after the applied `index`, and drop the entries that it covers.
 
-        trailing, trailing_bytes: how many of them, and of how much data, to keep for followers a little behind.
+        Up to `trailing` entries, with up to `trailing_bytes` of data, are retained for slightly lagging followers.
         """
         term = self.term_at(index)
         invariant(term is not None and index <= self.applied, "a snapshot is made of what was applied last")

@@ -1,8 +1,8 @@
-"""Who belongs to a cluster: voters and learners, how one change makes of it the next, and what a quorum is.
+"""This module defines Raft membership: voters, learners, quorums and membership changes.
 
-Only one server is changed at a time, so that any quorum before a change and any after it have a server in common
-(Ongaro's dissertation, section 4.1). New servers begin as learners, which get the log but have no vote (4.2.1).
-Leaves to others: when a change may be made (`leader.py`), and which entry of the log says what (`log.py`).
+Only one server is changed at a time, so that any quorum before a change overlaps any quorum after it (Ongaro's
+dissertation, section 4.1). New servers begin as learners, which get the log but have no vote (4.2.1). `leader.py`
+decides when a change is allowed, and `log.py` tracks the membership entries.
 """
 
 from __future__ import annotations
@@ -20,38 +20,38 @@ _ID = struct.Struct("<Q")
 
 
 class Malformed(ValueError):  # noqa: N818  (a statement about bytes from elsewhere, no failure of this program)
-    """Bytes that none of our encoders made. The text says what is wrong."""
+    """`Malformed` is raised for bytes that are not a valid encoding."""
 
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """The members at one point of the log. voters, learners: ids of servers, from 1; none is in both."""
+    """A `Membership` has the voters and learners at one log position, as disjoint sets of server IDs (from 1)."""
 
     voters: frozenset[int] = frozenset()
     learners: frozenset[int] = frozenset()
 
     @property
     def members(self) -> frozenset[int]:
-        """Voters and learners."""
+        """Return the voters and learners."""
         return self.voters | self.learners
 
     @property
     def quorum(self) -> int:
-        """How many voters make a majority."""
+        """Return the number of voters that form a majority."""
         return len(self.voters) // 2 + 1
 
     def is_quorum(self, ids: Collection[int]) -> bool:
-        """Whether a majority of the voters is among these servers."""
+        """Return whether `ids` includes a majority of the voters."""
         return bool(self.voters) and len(self.voters.intersection(ids)) >= self.quorum
 
     def encoded(self) -> bytes:
-        """Bytes from which `decode_membership` makes an equal one."""
+        """Serialize the membership for `decode_membership`."""
         ids = (*sorted(self.voters), *sorted(self.learners))
         return _COUNTS.pack(len(self.voters), len(self.learners)) + b"".join(map(_ID.pack, ids))
 
 
 def decode_membership(data: bytes) -> Membership:
-    """The membership that these bytes stand for. Raises Malformed."""
+    """Parse a membership. Raises Malformed."""
     if len(data) < _COUNTS.size:
         raise Malformed("truncated membership record")
     voters, learners = _COUNTS.unpack_from(data)
@@ -64,7 +64,7 @@ def decode_membership(data: bytes) -> Membership:
 
 
 class ChangeKind(IntEnum):
-    """What a change does with one server. The numbers are part of the format."""
+    """A `ChangeKind` says what happens to a server. The numbers are part of the format."""
 
     ADD_LEARNER = auto()
     PROMOTE = auto()
@@ -73,13 +73,13 @@ class ChangeKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change of one server: make it a learner, make a voter of a learner, or remove it."""
+    """A `Change` adds one server as a learner, promotes it to a voter, or removes it."""
 
     kind: ChangeKind
     server: int
 
     def applied_to(self, before: Membership) -> Membership | None:
-        """The membership after the change; None if it changes nothing, or would leave no voter."""
+        """Return the membership after the change, or None if it changes nothing or would leave no voter."""
         only = frozenset({self.server})
         match self.kind:
             case ChangeKind.ADD_LEARNER:
@@ -97,9 +97,9 @@ class Change:
 
 
 class Memberships:
-    """The memberships that a log knows: one before its first entry, then one for each entry that changes it.
+    """`Memberships` is a log's membership history: the initial membership, then one per entry that changes it.
 
-    A server goes by the latest one in its log, committed or not (section 4.1).
+    A server uses the latest one in its log, committed or not (section 4.1).
     """
 
     def __init__(self, index: int, membership: Membership) -> None:
@@ -108,25 +108,25 @@ class Memberships:
 
     @property
     def latest_index(self) -> int:
-        """The index of the entry that made the latest one."""
+        """Return the index of the entry that established the latest membership."""
         return self._history[-1][0]
 
     def at(self, index: int) -> Membership:
-        """The membership that is in force at an index, which is not before the first one that is known."""
+        """Return the membership in force at `index`, which must not precede the history."""
         return next(membership for begin, membership in reversed(self._history) if begin <= index)
 
     def extend(self, entries: Iterable[tuple[int, Membership]]) -> None:
-        """Entries (index, membership) were appended."""
+        """Add the (index, membership) pairs of appended entries."""
         self._history.extend(entries)
         self.latest = self._history[-1][1]
 
     def truncate(self, first: int) -> None:
-        """The entries from this index on were removed."""
+        """Drop the memberships from index `first` on."""
         while self._history[-1][0] >= first:
             self._history.pop()
         self.latest = self._history[-1][1]
 
     def compact(self, index: int) -> None:
-        """Nobody will ask for a membership before this index."""
+        """Drop the history before `index`."""
         kept = [each for each in self._history if each[0] > index]
         self._history = [(index, self.at(index)), *kept]

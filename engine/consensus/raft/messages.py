@@ -1,8 +1,8 @@
-"""What servers of a Raft cluster say to each other, and what a server keeps on its disk: plain values.
+"""This module defines Raft's messages and persistent state as immutable values.
 
-Names are those of Figure 2 of the Raft paper and of Ongaro's dissertation; sections are the dissertation's.
-Ids of servers are integers from 1, indexes and terms count from 1, and 0 stands for "before the first".
-Leaves to others: what they mean (`core.py` and the roles), their bytes (`codec.py`).
+Names follow Figure 2 of the Raft paper and Ongaro's dissertation, to which the section numbers refer. Server IDs,
+indexes and terms start at 1, and 0 means "before the first". `core.py` and the roles interpret the values, and
+`codec.py` encodes them.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from .membership import Change, Membership
 
 
 class EntryKind(IntEnum):
-    """What an entry holds. The numbers are part of the format on disk and on the wire."""
+    """An `EntryKind` says what an entry holds. The numbers are part of the disk and wire formats."""
 
     EMPTY = 0
-    """Nothing. A leader begins its term with it: older entries are committed only together with one of its own."""
+    """A leader begins its term with this no-op, because older entries commit only together with one of its own."""
     COMMAND = 1
-    """A command for the state machine."""
+    """The entry holds a command for the state machine."""
     MEMBERSHIP = 2
-    """The whole membership from here on."""
+    """The entry holds the complete new membership."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One entry of the log. data: for others to interpret, unless it is a membership."""
+    """An `Entry` is one entry of the log. `data` is opaque to Raft, unless it is a membership."""
 
     index: int
     term: int
@@ -36,7 +36,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class HardState:
-    """What must be durable before a server answers. vote: for whom in this term. commit: may be behind."""
+    """The `HardState` must be durable before a server replies. `vote` is this term's vote, and `commit` may lag."""
 
     term: int = 0
     vote: int | None = None
@@ -45,7 +45,7 @@ class HardState:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The state machine after the entry at `index`, which takes the place of the log up to there (section 5.1)."""
+    """A `Snapshot` is the state machine after entry `index`, and replaces the log up to there (section 5.1)."""
 
     index: int
     term: int
@@ -55,7 +55,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class Persisted:
-    """All that a server finds on its disk. entries: those after the snapshot, without gaps."""
+    """`Persisted` is a server's on-disk state. `entries` follow the snapshot without gaps."""
 
     hard_state: HardState
     snapshot: Snapshot
@@ -64,7 +64,7 @@ class Persisted:
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """What all messages have. term: the sender's; of a PreVote and its grant, the one it would campaign in."""
+    """`Message` has the common fields. `term` is the sender's, or the prospective one in a PreVote and its grant."""
 
     sender: int
     to: int
@@ -73,7 +73,7 @@ class Message:
 
 @dataclass(frozen=True, slots=True)
 class VoteRequest(Message):
-    """RequestVote (3.4). pre: only asks whether the vote would be given (9.6). transfer: the leader wants it (3.10)."""
+    """This is RequestVote (3.4). `pre` marks a PreVote (9.6), and `transfer` a leadership transfer (3.10)."""
 
     last_index: int
     last_term: int
@@ -83,7 +83,7 @@ class VoteRequest(Message):
 
 @dataclass(frozen=True, slots=True)
 class VoteReply(Message):
-    """Answers a VoteRequest."""
+    """This message answers a VoteRequest."""
 
     granted: bool
     pre: bool
@@ -91,7 +91,7 @@ class VoteReply(Message):
 
 @dataclass(frozen=True, slots=True)
 class Append(Message):
-    """AppendEntries (3.5). commit: the leader's commit index."""
+    """This is AppendEntries (3.5). `commit` is the leader's commit index."""
 
     previous_index: int
     previous_term: int
@@ -101,10 +101,10 @@ class Append(Message):
 
 @dataclass(frozen=True, slots=True)
 class AppendReply(Message):
-    """Answers Append and a whole snapshot.
+    """This message answers an Append or a complete snapshot.
 
-    index: up to which the logs agree; if rejected, the previous index that was asked for.
-    hint_index, hint_term: if rejected, the last entry there that may agree, so that whole terms are skipped (5.3).
+    The logs match up to `index`. In a rejection, `index` is instead the request's previous index, and the hint is the
+    follower's last entry that may match, so that the leader can skip whole terms (5.3).
     """
 
     accepted: bool
@@ -115,7 +115,7 @@ class AppendReply(Message):
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat(Message):
-    """An empty AppendEntries. commit: never beyond what the follower is known to have. round: of ReadIndex (6.4)."""
+    """This is an empty AppendEntries. `commit` never exceeds the match index, and `round` serves ReadIndex (6.4)."""
 
     commit: int
     round: int
@@ -123,21 +123,21 @@ class Heartbeat(Message):
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatReply(Message):
-    """Answers a Heartbeat with its round."""
+    """This message answers a Heartbeat and echoes its round."""
 
     round: int
 
 
 @dataclass(frozen=True, slots=True)
 class Quiesce(Message):
-    """The leader's last heartbeat until there is work. commit: the end of its log, which all members have."""
+    """This is the leader's last heartbeat until there is work. All members have its whole log, up to `commit`."""
 
     commit: int
 
 
 @dataclass(frozen=True, slots=True)
 class InstallSnapshot(Message):
-    """A piece of a snapshot (5.1). last_index, last_term: what it replaces. offset, total_bytes: of its data."""
+    """This message carries the chunk at `offset` of a snapshot that replaces the log up to `last_index` (5.1)."""
 
     last_index: int
     last_term: int
@@ -149,7 +149,7 @@ class InstallSnapshot(Message):
 
 @dataclass(frozen=True, slots=True)
 class SnapshotReply(Message):
-    """Asks for the piece of the snapshot at `offset`."""
+    """A follower requests the snapshot chunk at `offset`."""
 
     last_index: int
     offset: int
@@ -162,28 +162,28 @@ class TimeoutNow(Message):
 
 @dataclass(frozen=True, slots=True)
 class Proposal(Message):
-    """A follower hands a command of its own driver on to the leader. It may get lost without a word."""
+    """A follower forwards a command to the leader. The command may be lost silently."""
 
     data: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeProposal(Message):
-    """The same for a change of the membership."""
+    """A follower forwards a membership change to the leader. The change may be lost silently."""
 
     change: Change
 
 
 @dataclass(frozen=True, slots=True)
 class ReadRequest(Message):
-    """A follower asks for an index to read at (6.4). context: names the read; never used twice."""
+    """A follower requests a read index (6.4). `context` identifies the read, and is never reused."""
 
     context: int
 
 
 @dataclass(frozen=True, slots=True)
 class ReadReply(Message):
-    """Answers a ReadRequest: what is read after applying this index is up to date."""
+    """This message answers a ReadRequest. The read is up to date once `index` has been applied."""
 
     context: int
     index: int

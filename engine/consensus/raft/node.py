@@ -1,14 +1,15 @@
-"""A small replicated state machine: commands in on any server, answers out, all of it in memory.
+"""This module replicates a small in-memory state machine, and accepts its commands on any server.
 
     node = Node(1, storage, machine, transport)
-    node.start()                                   # the transport calls node.receive(message) for what comes
-    node.propose(command, timeout_s).result()      # what the state machine answers, asked on any server of the cluster
-    node.read_barrier(timeout_s).result()          # then this server's state machine shows all that was committed
+    node.start()                                   # the transport calls node.receive(message) for each message
+    node.propose(command, timeout_s).result()      # the state machine's result, on any server of the cluster
+    node.read_barrier(timeout_s).result()          # the local state machine has now applied all earlier commits
 
-Promises: `apply` is called on every server with the same commands in the same order, in this node's one thread. A
-proposal's future ends with its result, or with StoreUnavailableError; if its `outcome_known` is False, the command may
-still be applied. A command may be applied twice if the transport doubles messages.
-Leaves to others: running the core (`driver.py`), retries (`coordination/raft_store.py`), what commands mean.
+Every server calls `apply` with the same commands in the same order, in its node's single thread. A proposal's future
+yields its result or StoreUnavailableError. If `outcome_known` is False, the command may still be applied. A command may
+be applied twice if the transport duplicates messages.
+
+`driver.py` runs the core, and `coordination/raft_store.py` handles retries.
 """
 
 from __future__ import annotations
@@ -31,23 +32,23 @@ _ENVELOPE = struct.Struct("<QQ")
 
 
 class StateMachine(Protocol):
-    """What is replicated. Called by the node's thread only."""
+    """A `StateMachine` is the replicated state. Only the node's thread calls it."""
 
     def apply(self, command: bytes) -> bytes:
-        """Do a command; what it answers. The same on every server: nothing but commands may matter."""
+        """Apply a command and return its result, which must depend only on the commands so far."""
         ...
 
     def snapshot(self) -> bytes:
-        """The whole state."""
+        """Serialize the whole state."""
         ...
 
     def restore(self, snapshot: bytes) -> None:
-        """Go on from a state that `snapshot` returned on some server."""
+        """Replace the state with a snapshot taken on any server."""
         ...
 
 
 class Node:
-    """A server of such a state machine, running between `start` and `close`. Safe for threads."""
+    """A `Node` is one server of a replicated state machine. It runs between `start` and `close`, and is thread-safe."""
 
     def __init__(
         self,
@@ -60,7 +61,7 @@ class Node:
         tick_s: float = TICK_S,
         compact_entries: int = 10_000,
     ) -> None:
-        """compact_entries: a snapshot takes the place of the log about so often."""
+        """Create a node that compacts its log about every `compact_entries` entries."""
         snapshot = storage.read().snapshot
         self.id = id_
         self._machine = machine
@@ -69,7 +70,7 @@ class Node:
             machine.restore(snapshot.data)
         self._applied = self._compacted = snapshot.index
         self._origin = secrets.randbits(63)
-        """Marks the proposals of this node, in this life."""
+        """This random number marks the proposals of this incarnation of the node."""
         self._term = 0
         self._proposals = Pending(outcome_known=False)
         self._reads = Pending(outcome_known=True)
@@ -82,21 +83,21 @@ class Node:
         self.transfer_leadership = self._driver.transfer_leadership
 
     def propose(self, command: bytes, timeout_s: float) -> Future[bytes]:
-        """Have a command applied on every server. The future has what this server's state machine answered to it."""
+        """Propose a command for all servers to apply. The future yields the local state machine's result."""
         future: Future[bytes] = Future()
         deadline_s = time.monotonic() + timeout_s
         self._ask(future, lambda raft: self._propose(raft, future, command, deadline_s))
         return future
 
     def read_barrier(self, timeout_s: float) -> Future[bytes]:
-        """Wait until the state machine shows all that was committed anywhere when this was called (ReadIndex)."""
+        """Return a future that completes once all commits before this call are applied locally (ReadIndex)."""
         future: Future[bytes] = Future()
         deadline_s = time.monotonic() + timeout_s
         self._ask(future, lambda raft: self._read(raft, future, deadline_s))
         return future
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """As `Driver.change_membership`."""
+        """Change the membership; see `Driver.change_membership`."""
         self._driver.change_membership(change, timeout_s)
 
     def _ask(self, future: Future[bytes], call: Callable[[Raft], None]) -> None:
@@ -107,16 +108,16 @@ class Node:
     def _why(self) -> str:
         return self._driver.failure or "this member is closed"
 
-    # All below is done by the driver's thread.
+    # The methods below run in the driver's thread.
 
     def installing(self, snapshot: Snapshot) -> None:
-        """Nothing stands in the way of a snapshot."""
+        """Do nothing, since a snapshot needs no preparation."""
 
     def handing_over(self) -> None:
-        """Every read asks a quorum, whoever leads."""
+        """Do nothing, since every read is confirmed by a quorum."""
 
     def deliver(self, ready: Ready) -> None:
-        """Apply what is committed, and serve who waits for it."""
+        """Apply the committed entries, and complete the proposals and reads that wait for them."""
         if ready.snapshot is not None:
             self._machine.restore(ready.snapshot.data)
             self._applied = self._compacted = ready.snapshot.index
@@ -132,28 +133,28 @@ class Node:
         self._reads.serve(self._applied)
 
     def shown(self) -> int | None:
-        """Every read waits for what was committed before it, wherever."""
+        """Return None, since a read on any server waits for all earlier commits."""
         return None
 
     def snapshot(self) -> tuple[int, bytes] | None:
-        """The state, when enough was applied since the last time."""
+        """Return the applied index and state if enough entries were applied since the last snapshot, else None."""
         if self._applied - self._compacted < self._compact_entries:
             return None
         self._compacted = self._applied
         return self._applied, self._machine.snapshot()
 
     def ticked(self, status: Status) -> None:
-        """Tell those who wait in vain."""
+        """Fail the requests that have timed out or belong to an earlier term."""
         now_s, changed = time.monotonic(), status.term != self._term
         self._term = status.term
         for pending in (self._proposals, self._reads):
             pending.give_up("the request timed out", lambda caller: caller.deadline_s < now_s)
             if changed:
-                # Another leader may have what the one before was asked for, or not.
+                # The new leader may or may not have its predecessor's requests.
                 pending.give_up("the leader has changed", lambda caller: caller.term != status.term)
 
     def ended(self) -> None:
-        """Tell everyone that there will be nothing more."""
+        """Fail all pending requests."""
         for pending in (self._proposals, self._reads):
             pending.give_up(self._why())
 

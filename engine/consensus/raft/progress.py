@@ -1,10 +1,10 @@
-"""What a leader knows of one follower's log, and how much it may send (section 3.5, and 10.2.1 for pipelining).
+"""This module tracks a follower's log for the leader, and limits what is sent (sections 3.5 and 10.2.1).
 
-    PROBE      where the logs part is not known: one message at a time
-    REPLICATE  entries are sent before the last ones are acknowledged, up to a window of messages and of bytes
-    SNAPSHOT   the follower needs entries that were compacted: a snapshot is on its way, piece by piece
+    PROBE      where the logs diverge is unknown, so one message is sent at a time
+    REPLICATE  entries are pipelined, up to a window of messages and bytes
+    SNAPSHOT   the follower needs compacted entries, so a snapshot is sent in chunks
 
-Leaves to others: the messages themselves (`leader.py`).
+`leader.py` sends the messages.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from .state import Settings
 
 
 class Phase(Enum):
-    """How entries get to a follower."""
+    """A `Phase` says how entries reach a follower."""
 
     PROBE = auto()
     REPLICATE = auto()
@@ -28,12 +28,14 @@ class Phase(Enum):
 
 @dataclass(slots=True)
 class Progress:
-    """One follower, seen by the leader.
+    """A `Progress` is the leader's view of one follower.
 
-    next: the first index to send. match: up to here the logs are known to agree. active: heard from since the last
-    look. paused: a probe is on its way. inflight: the last index of each message with entries that is on its way, and
-    how many bytes these have; inflight_bytes: all together. commit_sent: the greatest commit index it was told. round:
-    the last round of ReadIndex that it answered. snapshot, offset: what is being sent in SNAPSHOT, and from where.
+    - `next` is the first index to send, and the logs are known to agree up to `match`.
+    - `active` means that the follower was heard from since the last quorum check.
+    - `paused` means that a probe is in flight.
+    - `inflight` has the last index and size of each unacknowledged batch of entries, and `inflight_bytes` their total.
+    - `commit_sent` is the highest commit index sent, and `round` the last ReadIndex round answered.
+    - `snapshot` is being sent from `offset` in the SNAPSHOT phase.
     """
 
     next: int
@@ -49,7 +51,7 @@ class Progress:
     offset: int = 0
 
     def is_due(self, last_index: int, settings: Settings) -> bool:
-        """Whether a message may go out that brings the follower nearer to the last entry of the log."""
+        """Return whether the follower lags and flow control permits another Append."""
         match self.phase:
             case Phase.REPLICATE:
                 return (
@@ -63,7 +65,7 @@ class Progress:
                 return False
 
     def sent(self, last: int, size_bytes: int) -> None:
-        """A message with the entries from `next` to `last` went out; last is next − 1 if there were none."""
+        """Record that the entries from `next` to `last` were sent. For an empty message, `last` is `next` − 1."""
         if self.phase is Phase.PROBE:
             self.paused = True
         elif last >= self.next:
@@ -72,7 +74,7 @@ class Progress:
             self.inflight_bytes += size_bytes
 
     def accepted(self, index: int) -> None:
-        """The follower's log agrees up to `index`."""
+        """Record that the follower's log matches up to `index`."""
         while self.inflight and self.inflight[0][0] <= index:
             self.inflight_bytes -= self.inflight.popleft()[1]
         self.match = max(self.match, index)
@@ -84,9 +86,9 @@ class Progress:
         self.paused = False
 
     def rejected(self, index: int, agreeing: int) -> bool:
-        """The follower's log does not agree at `index`, nor anywhere behind `agreeing`.
+        """Record that the follower's log matches neither at `index` nor anywhere after `agreeing`.
 
-        Returns whether that is news: an answer to an older message is not.
+        Return False if the rejection answers an outdated message.
         """
         if self.phase is Phase.REPLICATE:
             if index <= self.match:
@@ -100,7 +102,7 @@ class Progress:
         return True
 
     def probe(self) -> None:
-        """What was sent may be lost: look again where the logs part."""
+        """Go back to probing for where the logs diverge, since sent entries may be lost."""
         self.phase = Phase.PROBE
         self.next = self.match + 1
         self.paused = False

@@ -1,8 +1,8 @@
-"""Reads that wait for the leader to make sure that it still is one (ReadIndex, section 6.4).
+"""This module queues reads until the leader has confirmed its leadership (ReadIndex, section 6.4).
 
-A read may be served at the commit index of the time it came, once a quorum has answered a heartbeat that was sent after
-that: no other server can have committed more before. Reads that come together share a round of heartbeats.
-No clock is trusted: a lease would need bounds on how clocks and pauses differ, which Python processes do not keep.
+A read may be served at the commit index as of its arrival, once a quorum has answered a later heartbeat. That proves
+that no other server had committed more. Reads that arrive together share a round of heartbeats. No clock is trusted,
+because a lease would need bounds on clock drift and pauses that Python processes do not keep.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Who asks, and what the requester calls it."""
+    """A `Read` names the requesting server, and the context by which that server identifies the read."""
 
     requester: int
     context: int
 
 
 class Reads:
-    """The reads that a leader has not answered. round: of the last heartbeats that were sent for some."""
+    """`Reads` holds a leader's unanswered reads. `round` numbers the last heartbeat round started for reads."""
 
     def __init__(self) -> None:
         self.round = 0
@@ -30,26 +30,26 @@ class Reads:
 
     @property
     def any_new(self) -> bool:
-        """Whether some came since the last round began."""
+        """Return whether reads have arrived since the last round began."""
         return bool(self._new)
 
     @property
     def any_waiting(self) -> bool:
-        """Whether some wait for a round to be answered."""
+        """Return whether reads are waiting for a round to be confirmed."""
         return bool(self._waiting)
 
     def add(self, read: Read) -> None:
-        """A read came."""
+        """Queue a read for the next round."""
         self._new.append(read)
 
     def begin_round(self, commit: int) -> None:
-        """Heartbeats are about to be sent for the reads that came. commit: the index they will be served at."""
+        """Start a heartbeat round for the new reads, which will be served at index `commit`."""
         self.round += 1
         self._waiting.extend((self.round, commit, read) for read in self._new)
         self._new.clear()
 
     def confirmed(self, round_: int) -> list[tuple[int, Read]]:
-        """A quorum has answered this round: the reads that waited for it or an earlier one, each with its index."""
+        """Remove and return the reads up to a round that a quorum has answered, each with its index."""
         served: list[tuple[int, Read]] = []
         while self._waiting and self._waiting[0][0] <= round_:
             _, index, read = self._waiting.popleft()

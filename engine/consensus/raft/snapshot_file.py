@@ -1,9 +1,9 @@
-"""A snapshot on disk: one file, complete and checked, or not there.
+"""This module stores a Raft snapshot as one checksummed file, which is written atomically.
 
     8 bytes magic, u32 format, u32 CRC-32 of all that follows,
     u64 index, u64 term, u32 length of the membership, the membership, the data
 
-Leaves to others: which snapshot belongs to which log (`disk_log.py`).
+`disk_log.py` records which snapshot belongs to the log.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ _FIELDS = struct.Struct("<QQI")
 
 
 def snapshot_path(directory: Path, index: int) -> Path:
-    """Where the snapshot at an index is."""
+    """Return the path of the snapshot at `index`."""
     return directory / f"{index:020}.snapshot"
 
 
 def write_snapshot(directory: Path, snapshot: Snapshot, sync: Callable[[int], None]) -> None:
-    """Make the file; it is durable when this returns. Raises OSError; there is no file then."""
+    """Write a snapshot file durably. Raises OSError, leaving no file."""
     members = snapshot.membership.encoded()
     fields = _FIELDS.pack(snapshot.index, snapshot.term, len(members)) + members
     parts = [_HEAD.pack(_MAGIC, FORMAT, crc32(snapshot.data, crc32(fields))), fields, snapshot.data]
@@ -40,7 +40,7 @@ def write_snapshot(directory: Path, snapshot: Snapshot, sync: Callable[[int], No
 
 
 def read_snapshot(directory: Path, index: int) -> Snapshot:
-    """The snapshot at an index. Raises LogDamagedError if it is not there as it was written, OSError."""
+    """Read the snapshot at `index`. Raises LogDamagedError if it is missing or corrupt, and OSError."""
     path = snapshot_path(directory, index)
     try:
         content = path.read_bytes()

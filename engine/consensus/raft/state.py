@@ -1,6 +1,6 @@
-"""What a server has in every role: its log, term and vote, and messages that wait to be sent.
+"""This module holds the state that all Raft roles share: the log, term, vote and outgoing messages.
 
-Leaves to others: what each role does (`follower.py`, `candidate.py`, `leader.py`), changing roles (`core.py`).
+The roles are in `follower.py`, `candidate.py` and `leader.py`, and `core.py` switches between them.
 """
 
 from __future__ import annotations
@@ -15,21 +15,23 @@ from .log import Log
 from .messages import Entry, EntryKind, Message, Snapshot
 
 HESITATION = 3
-"""How many election timeouts a server waits longer that should not lead if another one can."""
+"""A server that prefers not to lead waits this many extra election timeouts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How a server behaves. Times are in ticks of its driver; the same on all servers.
+    """`Settings` tunes a server. Times are in driver ticks, and must be the same on all servers.
 
-    heartbeat_ticks: a leader is silent for no longer. election_ticks: a follower that hears nothing for one to two
-    times as long campaigns; a leader that hears no quorum for this long steps down.
-    append_bytes_max: of the commands in one message, beyond the first. inflight_max: messages with entries that may be
-    on their way to a follower; inflight_bytes_max: how many bytes of entries, beyond the last message.
-    uncommitted_bytes_max: of commands that a leader takes before it refuses more.
-    snapshot_chunk_bytes: of a snapshot in one message. snapshot_bytes_max: larger ones are not believed.
-    trailing_entries, trailing_bytes_max: how many entries that a snapshot covers, of how much data together, are kept
-    for followers a little behind.
+    - `heartbeat_ticks` is the longest that a leader stays silent.
+    - A follower campaigns after one to two times `election_ticks` of silence. A leader steps down after that many ticks
+      without a quorum.
+    - `append_bytes_max` limits the commands in one message, though one always fits.
+    - `inflight_max` and `inflight_bytes_max` limit the unacknowledged entry batches per follower. The last batch may
+      exceed the byte limit.
+    - A leader refuses commands beyond `uncommitted_bytes_max`.
+    - Snapshots are sent in chunks of `snapshot_chunk_bytes`, and rejected above `snapshot_bytes_max`.
+    - `trailing_entries` and `trailing_bytes_max` limit the entries that compaction retains for slightly lagging
+      followers.
     """
 
     heartbeat_ticks: int = 2
@@ -45,7 +47,7 @@ class Settings:
 
 
 class Reason(Enum):
-    """Why a request was refused. Nothing was done, and nothing will be."""
+    """A `Reason` says why a request was refused. A refused request never takes effect."""
 
     NO_LEADER = "no leader is known"
     TRANSFER = "a leadership transfer is in progress"
@@ -61,7 +63,7 @@ class Reason(Enum):
 
 
 class Refused(Exception):  # noqa: N818  (no error: whoever asked may ask again)
-    """A request that was refused, and why."""
+    """`Refused` is raised for a request that was not accepted."""
 
     def __init__(self, reason: Reason) -> None:
         super().__init__(reason.value)
@@ -70,14 +72,14 @@ class Refused(Exception):  # noqa: N818  (no error: whoever asked may ask again)
 
 @dataclass(frozen=True, slots=True)
 class ReadState:
-    """Once `index` is applied, the read that was named `context` may be served from this server's state machine."""
+    """The read identified by `context` may be served from the local state machine once `index` is applied."""
 
     context: int
     index: int
 
 
 class Next(Enum):
-    """What a server becomes after what just happened to it."""
+    """`Next` names the role that a server must switch to after an event."""
 
     FOLLOWER = auto()
     PRE_CANDIDATE = auto()
@@ -86,31 +88,32 @@ class Next(Enum):
 
 
 class Role(Protocol):
-    """A role: what a server does with messages of its own term, and with time."""
+    """A `Role` handles ticks and the messages of the current term."""
 
     def tick(self) -> Next | None:
-        """Time passes."""
+        """Advance time by one tick. Return the next role, or None to keep this one."""
         ...
 
     def receive(self, message: Message) -> Next | None:
-        """A message of this server's own term, or one to which terms do not apply."""
+        """Handle a message of the current term, or one to which terms do not apply. Return the next role, if any."""
         ...
 
     def wake(self) -> None:
-        """Quiescence has ended."""
+        """Resume after quiescence."""
         ...
 
     def hears_leader(self) -> bool:
-        """Whether there has been a sign of a leader within the shortest election timeout (section 4.2.3)."""
+        """Return whether a leader was heard from within the minimum election timeout (section 4.2.3)."""
         ...
 
 
 @dataclass(slots=True)
 class State:
-    """A server, whatever its role.
+    """A `State` is the part of a server that is independent of its role.
 
-    leader: of this term, if known. messages: may leave at once. replies: must not leave before everything so far is
-    durable here. reads: to be told to the driver. installed: a snapshot from the leader, to be saved and restored.
+    `leader` is this term's leader, if known. `messages` may be sent at once, but `replies` only when all earlier
+    changes are durable. `reads` go to the driver. `installed` is a snapshot from the leader that must be saved and
+    restored.
     """
 
     id: int
@@ -125,28 +128,28 @@ class State:
     reads: list[ReadState] = field(default_factory=list)
     installed: Snapshot | None = None
     shown: int | None = None
-    """Up to where this server's state machine shows the log to others, if that comes later than its being applied."""
+    """Local readers see the log up to this index. It is None if entries are visible as soon as they are applied."""
     hesitates: bool = False
-    """Whether others should rather lead: they get the time to be elected first."""
+    """If set, this server delays its campaign so that another one can be elected first."""
     slack_ticks: int = 0
-    """How much longer than the election timeout a connected server may be silent."""
+    """A connected server may be silent for this many ticks beyond the election timeout."""
     may_quiesce: bool = False
-    """Whether a failure detector vouches for all members, and will say when it no longer does."""
+    """If set, a failure detector vouches for all members, and will report when it no longer does."""
     is_quiescent: bool = False
-    """Whether ticks are ignored: the leader sends no heartbeats, and followers expect none."""
+    """If set, ticks are ignored: the leader sends no heartbeats, and followers expect none."""
 
     @property
     def told(self) -> int:
-        """Up to where a leader may tell others what is committed: nobody is to show what it does not show yet."""
+        """Return the commit index that a leader may announce. No follower may expose a commit before the leader."""
         return self.log.committed if self.shown is None else min(self.shown, self.log.committed)
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this server is a voter, as far as it knows."""
+        """Return whether this server is a voter in its latest membership."""
         return self.id in self.log.memberships.latest.voters
 
     def election_timeout(self) -> int:
-        """How many ticks to wait for a leader or for votes; random, so that few campaign together (section 3.4)."""
+        """Return the ticks to wait for a leader or for votes, randomized to avoid split votes (section 3.4)."""
         ticks = self.settings.election_ticks
         return ticks + int(self.rng.random() * ticks) + (HESITATION * ticks if self.hesitates else 0)
 

@@ -1,8 +1,8 @@
-"""What a relation is, and what can be done with its rows: they are taken, shown, written to a table or a file.
+"""This module has the base class of relations, which fetches, shows and writes their rows.
 
-A relation is a query with the parameters and the frames that it was given, of one connection. Promises: nothing runs
-when it is made, but its names and types are looked up then, so that a mistake is raised where it was written. Each use
-runs it anew, on the data of that moment. Leaves to others: making one relation of another (`relation.py`).
+A relation is a query with its parameters and frames, on one connection. Creating it runs nothing, but binds its names
+and types, so a mistake is raised where it was written. Each use runs it again on current data. `relation.py` derives
+new relations.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _DESCRIBE = "DESCRIBE "
 
 
 class Bound(Fetching):
-    """A query whose columns are known. kind: as the attribute `type`."""
+    """A `Bound` is a query whose columns are known. `kind` becomes the attribute `type`."""
 
     def __init__(
         self,
@@ -50,33 +50,33 @@ class Bound(Fetching):
         self._parameters = parameters
         self._frames = frames or {}
         self._open: Result | None = None
-        """The rows of which `fetchone` or `fetchmany` has taken some."""
+        """This is the result that `fetchone` or `fetchmany` has partly read."""
         self.alias = alias
-        """Its name in the SQL of the next step."""
+        """The next step's SQL refers to the relation by this name."""
         self.type = kind
-        """What made it, such as `FILTER_RELATION`."""
+        """This names the operation that created the relation, such as `FILTER_RELATION`."""
         self._columns = self._described(query)
 
     @property
     def columns(self) -> list[str]:
-        """The names of the columns."""
+        """Return the column names."""
         return [column.name for column in self._columns]
 
     @property
     def types(self) -> list[DuckDBPyType]:
-        """The types of the columns."""
+        """Return the column types."""
         return [sqltype(column.type) for column in self._columns]
 
     dtypes = types
 
     @property
     def description(self) -> list[tuple[str, DuckDBPyType, None, None, None, None, None]]:
-        """The name and type of each column, in the shape of PEP 249."""
+        """Return the name and type of each column, in PEP 249 format."""
         return [(one.name, sqltype(one.type), None, None, None, None, None) for one in self._columns]
 
     @property
     def shape(self) -> tuple[int, int]:
-        """How many rows it has, which are counted now, and how many columns."""
+        """Return the numbers of rows and columns. This runs a query to count the rows."""
         return len(self), len(self._columns)
 
     def __len__(self) -> int:
@@ -88,19 +88,19 @@ class Bound(Fetching):
         return name in self.columns
 
     def sql_query(self) -> str:
-        """Its SQL."""
+        """Return the relation's SQL."""
         return self._query.text
 
     def explain(self, type: Any = "standard", *, analyze: bool = False) -> str:  # noqa: A002  (the name is DuckDB's)
-        """Its plan, as EXPLAIN has it. With `analyze`, or that as the type, it is run, and what it cost is told."""
+        """Return the EXPLAIN output. With `analyze` or `type="analyze"`, run the query and report its cost."""
         analyze = analyze or str(getattr(type, "name", type)).lower() in ("analyze", "1")
         lines = self._all(f"EXPLAIN {'ANALYZE ' * analyze}{self._query.text}")
         return "".join(f"{line[-1]}\n" for line in lines)
 
-    # Taking rows; `Fetching` has the other ways.
+    # Reading rows; `Fetching` has the other methods.
 
     def iter_rows(self, batch_size: int = 1024) -> Iterator[Row]:
-        """Its rows, in bounded memory."""
+        """Iterate over the rows in bounded memory."""
         with closing(self._execute(self._query)) as result:
             while True:
                 with self._lock:
@@ -110,28 +110,31 @@ class Bound(Fetching):
                 yield from batch
 
     def to_dicts(self) -> list[dict[str, Any]]:
-        """Its rows, each with its values by the names of their columns."""
+        """Return the rows as dictionaries keyed by column name."""
         names = self.columns
         return [dict(zip(names, row, strict=True)) for row in self.iter_rows()]
 
     to_df = Fetching.df
 
     def execute(self) -> Any:
-        """Run it now, from its first row; the next fetch takes those rows. Returns the relation."""
+        """Run the query now, so that the next fetch starts at its first row. Return the relation."""
         self.close()
         self._rows()
         return self
 
     def close(self) -> None:
-        """Give up the rows that `fetchone` or `fetchmany` has left. The next fetch runs it anew."""
+        """Discard a partly fetched result. The next fetch runs the query again."""
         result, self._open = self._open, None
         if result is not None:
             result.close()
 
-    # Showing.
+    # Display.
 
     def show(self, **options: Any) -> None:
-        """Print it as a box. options: `max_width`, `max_rows`, `max_col_width`, `null_value`, `render_mode`."""
+        """Print the rows in a box.
+
+        Options are `max_width`, `max_rows`, `max_col_width`, `null_value`, `render_mode`.
+        """
         self._preview(max(PREVIEW_ROWS, options.get("max_rows") or 0)).show(options)
         sys.stdout.flush()
 
@@ -142,7 +145,7 @@ class Bound(Fetching):
         return self._preview().html()
 
     def _repr_mimebundle_(self, **_: object) -> dict[str, str]:
-        """Both forms from one run; a notebook would else ask for each."""
+        """Return text and HTML from one execution. Otherwise a notebook would run the query for each."""
         preview = self._preview()
         return {"text/plain": preview.box(), "text/html": preview.html()}
 
@@ -159,13 +162,13 @@ class Bound(Fetching):
     # Writing.
 
     def create(self, table_name: str) -> None:
-        """Make a table of its rows."""
+        """Create a table from the relation's rows."""
         self._all(f"CREATE TABLE {pieces.quoted(table_name)} AS {self._query.text}")
 
     to_table = create
 
     def create_view(self, view_name: str, replace: bool = True) -> Any:
-        """Make a view of it; returns the relation. One that reads frames is registered: only its connection has it."""
+        """Create a view and return the relation. A view that reads frames exists only on this connection."""
         if self._frames:
             *place, name = pieces.qualified(view_name)
             if place:
@@ -184,15 +187,15 @@ class Bound(Fetching):
     to_view = create_view
 
     def insert_into(self, table_name: str) -> None:
-        """Add its rows to a table."""
+        """Insert the relation's rows into a table."""
         self._all(f"INSERT INTO {pieces.quoted(table_name)} {self._query.text}")
 
     def to_csv(self, file_name: Any, **options: Any) -> None:
-        """Write its rows as CSV. options: those of DuckDB's method, or of COPY."""
+        """Write the rows as CSV, with the options of DuckDB's method or of COPY."""
         self._all(f"COPY ({self._query.text}) {files.writing('csv', file_name, options)}")
 
     def to_parquet(self, file_name: Any, **options: Any) -> None:
-        """Write its rows as Parquet. options: those of DuckDB's method, or of COPY."""
+        """Write the rows as Parquet, with the options of DuckDB's method or of COPY."""
         self._all(f"COPY ({self._query.text}) {files.writing('parquet', file_name, options)}")
 
     write_csv, write_parquet = to_csv, to_parquet
@@ -222,7 +225,7 @@ class Bound(Fetching):
         return self._run(query.text, as_arrow=as_arrow)
 
     def _run(self, sql: str, *, as_arrow: bool = False) -> Result:
-        """Run a statement in which its query stands."""
+        """Run a statement that contains the relation's query, with its parameters and frames."""
         connection = self._connection
         connection.messages.clear()
         arrow = always if as_arrow else None
@@ -241,7 +244,7 @@ class Bound(Fetching):
             raise
 
     def _as_query(self, connection: Connection) -> Source:
-        """What it is in a statement of a connection. Raises InvalidInputException for another than its own."""
+        """Return the SQL and frames for inlining the relation. Raises InvalidInputException for another connection."""
         if connection._runner is not self._connection._runner:
             raise InvalidInputException(
                 "the relation belongs to another connection",
@@ -250,7 +253,7 @@ class Bound(Fetching):
         return Source(with_values(self._query.nested(self.alias).source, self._parameters), self._frames)
 
     def _without_parameters(self, connection: Connection) -> Query:
-        """Its query for a statement that has the parameters of another relation."""
+        """Return the query with its parameters inlined, for a statement that has another relation's parameters."""
         source = self._as_query(connection).sql
         if not self._parameters:
             return self._query

@@ -1,7 +1,7 @@
-"""Expressions that are built with Python's operators: `ColumnExpression("price") * 2 > 10`.
+"""This module builds SQL expressions with Python operators, as in `ColumnExpression("price") * 2 > 10`.
 
-An expression is a value: its SQL, and the name and direction that it has in a list of columns or an order. Whatever
-is no expression is a constant where one is expected, a str too. Leaves to others: whether it can be bound (DuckDB).
+An expression is immutable: its SQL, plus an alias for select lists and a direction for ORDER BY. Any other operand,
+including a str, is a constant. DuckDB checks whether the expression binds.
 """
 
 # ruff: noqa: N802  (the names of the functions are DuckDB's)
@@ -44,17 +44,17 @@ def _call(function: str) -> Callable[..., Expression]:
 
 @dataclass(frozen=True, slots=True, eq=False, repr=False)
 class Expression:
-    """An expression of SQL. Its methods and operators give new ones."""
+    """An `Expression` is an SQL expression. Its methods and operators return new expressions."""
 
     _sql: str
     _alias: str = ""
     _direction: str = ""
     _nulls: str = ""
     _cases: str = ""
-    """The WHEN and THEN so far, of a CASE that can have more."""
+    """These are the WHEN and THEN clauses of a CASE that can still be extended."""
 
     __array_ufunc__ = None
-    """So that a number of NumPy leaves `number + expression` to the expression."""
+    """This makes a NumPy number leave `number + expression` to the expression."""
 
     __add__, __radd__ = _operator("+"), _operator("+", is_reflected=True)
     __sub__, __rsub__ = _operator("-"), _operator("-", is_reflected=True)
@@ -100,7 +100,7 @@ class Expression:
         return Expression(f"{self}[{operand(key)}]")
 
     __iter__ = None
-    """Python would else count through `__getitem__` for ever."""
+    """Without this, Python would iterate forever through `__getitem__`."""
 
     def __bool__(self) -> NoReturn:
         raise TypeError("an expression has no truth value: use &, | and ~ instead of and, or and not")
@@ -112,92 +112,92 @@ class Expression:
         return self._sql
 
     def show(self) -> None:
-        """Print its SQL."""
+        """Print the expression's SQL."""
         sys.stdout.write(f"{self}\n")
 
     def get_name(self) -> str:
-        """Its alias, else the name of its column, else its SQL."""
+        """Return the alias, or else the column name, or else the SQL."""
         return self._alias or (pieces.bare_names(self._sql) or [self._sql])[0]
 
     def alias(self, name: str) -> Expression:
-        """With this name as a column."""
+        """Return the expression with a column alias."""
         return replace(self, _alias=name)
 
     def asc(self) -> Expression:
-        """In an order: the least first."""
+        """Return the expression as an ascending sort key."""
         return replace(self, _direction=" ASC")
 
     def desc(self) -> Expression:
-        """In an order: the greatest first."""
+        """Return the expression as a descending sort key."""
         return replace(self, _direction=" DESC")
 
     def nulls_first(self) -> Expression:
-        """In an order: NULL before all values."""
+        """Return the expression as a sort key with NULLs first."""
         return replace(self, _nulls=" NULLS FIRST")
 
     def nulls_last(self) -> Expression:
-        """In an order: NULL behind all values."""
+        """Return the expression as a sort key with NULLs last."""
         return replace(self, _nulls=" NULLS LAST")
 
     def as_select(self) -> str:
-        """Its SQL in a list of columns."""
+        """Return the SQL for a select list."""
         return f"{self} AS {quote_identifier(self._alias)}" if self._alias else self._sql
 
     def as_order(self) -> str:
-        """Its SQL in an order."""
+        """Return the SQL for an ORDER BY clause."""
         return self._sql + self._direction + self._nulls
 
     def cast(self, type: Any) -> Expression:  # noqa: A002  (the name is DuckDB's)
-        """As a value of a type: its name, one of `sqltypes`, or a class of Python."""
+        """Cast the expression to a type, given as a name, a member of `sqltypes` or a Python class."""
         return Expression(f"CAST({self} AS {type_text(type)})")
 
     def try_cast(self, type: Any) -> Expression:  # noqa: A002
-        """As `cast`, with NULL for a value that does not fit."""
+        """Cast like `cast`, but yield NULL for a value that cannot be converted."""
         return Expression(f"TRY_CAST({self} AS {type_text(type)})")
 
     def collate(self, collation: str) -> Expression:
-        """Compared by a collation."""
+        """Apply a collation to the expression."""
         return Expression(f"({self} COLLATE {pieces.quoted(collation)})")
 
     def between(self, lower: Any, upper: Any) -> Expression:
-        """Whether it is one of two values, or between them."""
+        """Test whether the expression is between two bounds, inclusive."""
         return Expression(f"({self} BETWEEN {operand(lower)} AND {operand(upper)})")
 
     def isin(self, *values: Any) -> Expression:
-        """Whether it is one of the values."""
+        """Test whether the expression equals one of the values."""
         return Expression(f"({self} IN ({_operands(values)}))")
 
     def isnotin(self, *values: Any) -> Expression:
-        """Whether it is none of the values."""
+        """Test whether the expression equals none of the values."""
         return ~self.isin(*values)
 
     def isnull(self) -> Expression:
-        """Whether it is NULL."""
+        """Test whether the expression is NULL."""
         return Expression(f"({self} IS NULL)")
 
     def isnotnull(self) -> Expression:
-        """Whether it is not NULL."""
+        """Test whether the expression is not NULL."""
         return Expression(f"({self} IS NOT NULL)")
 
     is_null, is_not_null = isnull, isnotnull
 
     def n_unique(self) -> Expression:
-        """How many different values it has."""
+        """Count the distinct values of the expression."""
         return Expression(f"count(DISTINCT {self})")
 
     def over(self, partition_by: Any = (), order_by: Any = ()) -> Expression:
-        """A function over a window. Each argument is a column, by its name or as an expression, or a list of such."""
+        """Apply the function over a window. Each argument is a column name, an expression, or a list of those."""
         partition = ", ".join(str(one) for one in _columns(partition_by))
         order = ", ".join(one.as_order() for one in _columns(order_by))
         clauses = (partition and f"PARTITION BY {partition}", order and f"ORDER BY {order}")
         return Expression(f"{self} OVER ({' '.join(filter(None, clauses))})")
 
     def when(self, condition: Any, value: Any) -> Expression:
-        """Of a `CaseExpression`: with one more case."""
+        """Add a WHEN branch to a `CaseExpression`."""
         return _case(self._open_cases(), condition, value)
 
     def otherwise(self, value: Any) -> Expression:
-        """Of a `CaseExpression`: with a value for where no case holds."""
+        """Add the ELSE value to a `CaseExpression`."""
         return Expression(f"(CASE{self._open_cases()} ELSE {operand(value)} END)")
 
     def _open_cases(self) -> str:
@@ -207,17 +207,17 @@ class Expression:
             )
         return self._cases
 
-    if not TYPE_CHECKING:  # They would hide the builtins from the annotations above.
+    if not TYPE_CHECKING:  # These names would hide the builtins from the annotations above.
         list, str = Missing(_BY_NAME), Missing(_BY_NAME)
 
 
 def operand(value: Any) -> str:
-    """The SQL of an expression, or of a constant."""
+    """Return the SQL of an expression or constant."""
     return str(value) if isinstance(value, Expression) else literal(value)
 
 
 def type_text(kind: Any) -> str:
-    """A type as SQL. Its name is not looked up here: only the database knows the types that were made in it."""
+    """Return a type as SQL. Names are not resolved here, since only the database knows user-defined types."""
     return pieces.checked(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
 
 
@@ -236,37 +236,37 @@ def _case(before: str, condition: Any, value: Any) -> Expression:
 
 
 def ColumnExpression(*names: str) -> Expression:
-    """A column by its name, before which that of its relation may be given."""
+    """Return a reference to a column, optionally preceded by the name of its relation."""
     if not names or not all(isinstance(name, str) for name in names):
         raise InvalidInputException(f"a column name must be one or more str values, not {names}")
     return Expression("*" if names == ("*",) else ".".join(map(quote_identifier, names)))
 
 
 def ConstantExpression(value: Any) -> Expression:
-    """A value."""
+    """Return an expression for a constant."""
     return Expression(literal(value))
 
 
 def FunctionExpression(function_name: str, *arguments: Any) -> Expression:
-    """The call of a function."""
+    """Return an expression that calls a function."""
     is_word = [lexeme.kind for lexeme in significant(function_name)] == [Kind.WORD]
     name = pieces.checked(function_name) if is_word else pieces.quoted(function_name)
     return Expression(f"{name}({_operands(arguments)})")
 
 
 def CaseExpression(condition: Any, value: Any) -> Expression:
-    """A value where a condition holds, else NULL; `when` and `otherwise` add to it."""
+    """Return a CASE that yields `value` if `condition` holds, else NULL. `when` and `otherwise` extend it."""
     return _case("", condition, value)
 
 
 def StarExpression(*, exclude: Iterable[str | Expression] | None = None) -> Expression:
-    """All columns, but those named."""
+    """Return an expression for all columns except those in `exclude`."""
     left_out = ", ".join(map(str, _columns([exclude] if isinstance(exclude, str) else list(exclude or ()))))
     return Expression(f"* EXCLUDE ({left_out})" if left_out else "*")
 
 
 def SQLExpression(expression: str) -> Expression:
-    """An expression that is written in SQL, perhaps with `AS name`."""
+    """Return an expression from SQL text, which may end in `AS name`."""
     text, alias = pieces.checked(expression), ""
     lexemes = significant(text)
     if len(lexemes) > 2 and lexemes[-2].upper == "AS":
@@ -278,22 +278,22 @@ def SQLExpression(expression: str) -> Expression:
 
 
 def CoalesceOperator(*arguments: Any) -> Expression:
-    """The first of its arguments that is not NULL."""
+    """Return an expression for the first argument that is not NULL."""
     return Expression(f"COALESCE({_operands(arguments)})")
 
 
 def LambdaExpression(lhs: str | tuple[str, ...], rhs: Any) -> Expression:
-    """A function of the names on the left, for the functions of lists."""
+    """Return a lambda with parameters `lhs` and body `rhs`, for list functions."""
     return Expression(f"lambda {_operands(_columns(lhs))}: {operand(rhs)}")
 
 
 def DefaultExpression() -> Expression:
-    """The default of a column, for `insert` and `update`."""
+    """Return the DEFAULT expression, for `insert` and `update`."""
     return Expression("DEFAULT")
 
 
 def count_all() -> Expression:
-    """The number of rows."""
+    """Return the expression `count(*)`."""
     return Expression("count(*)")
 
 

@@ -1,6 +1,6 @@
-"""The SQL that reads and writes files, from the keywords of DuckDB's Python client, many of which are pandas'.
+"""This module builds SQL to read and write files from the keyword arguments of DuckDB's client.
 
-Leaves to others: which options there are and what they mean (DuckDB), whose files they are (a server reads its own).
+Many of these come from pandas. DuckDB validates and interprets the options. A server reads its own files.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _OF_TYPES = frozenset({"types", "columns", "hive_types", "auto_type_candidates"}
 
 
 def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
-    """The call of a function that reads one file, a list of them, or those of a pattern."""
+    """Return the table function call that reads a file, a list of files or a glob pattern."""
     paths = path if isinstance(path, (list, tuple)) else [path]
     if not all(isinstance(one, (str, os.PathLike)) for one in paths):
         raise InvalidInputException(
@@ -55,7 +55,7 @@ def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
 
 
 def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Table:
-    """All rows of an open file, read in this process: no server could, and it can be read once only."""
+    """Read all rows of an open file locally, since no server can access it and it can be read only once."""
     content = file.read()
     with NamedTemporaryFile() as copy, converter() as connection:
         copy.write(content.encode() if isinstance(content, str) else content)
@@ -65,7 +65,7 @@ def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Ta
 
 
 def writing(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
-    """What follows the query in a COPY."""
+    """Return the TO clause and options of a COPY statement."""
     given = _renamed(options)
     written = [f"FORMAT {file_format}"]
     quoting = given.pop("quoting", csv.QUOTE_MINIMAL)
@@ -83,7 +83,7 @@ def writing(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
 
 
 def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Those that were given, by the names that SQL has for them."""
+    """Return the options that are not None, under their SQL names."""
     found: dict[str, Any] = {}
     for name, value in options.items():
         if value is not None:

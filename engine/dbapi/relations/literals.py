@@ -1,6 +1,7 @@
-"""Python's values as SQL, for where a parameter cannot stand: in an expression, a view, the options of a file.
+"""This module writes Python values as SQL literals, for expressions, views and file options.
 
-Promises: a literal has the value that the parameter would have had, and nothing in it is ever read as SQL.
+Parameters are not allowed there. A literal has the value that the parameter would have had, and its content is never
+interpreted as SQL.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ from ..exceptions import InvalidInputException
 
 
 def literal(value: Any) -> str:
-    """A value as SQL. Raises InvalidInputException for one of a type that SQL has not."""
-    if value is None or type(value).__name__ in ("NaTType", "NAType"):  # Those of pandas.
+    """Return a value as an SQL literal. Raises InvalidInputException if SQL has no such type."""
+    if value is None or type(value).__name__ in ("NaTType", "NAType"):  # These are pandas' nulls.
         return "NULL"
     match value:
         case bool():
@@ -59,7 +60,7 @@ def literal(value: Any) -> str:
         case duck.Value():
             return f"CAST({literal(value.object)} AS {value.type})"
     if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
-        is_temporal = value.dtype.kind in "mM"  # Of nanoseconds `tolist` makes numbers.
+        is_temporal = value.dtype.kind in "mM"  # `tolist` would turn nanosecond values into integers.
         return literal((value.astype(f"{value.dtype.kind}8[us]") if is_temporal else value).tolist())
     raise InvalidInputException(f"cannot convert an object of type {type(value).__name__} to an SQL value")
 
@@ -79,9 +80,9 @@ def _decimal(value: decimal.Decimal) -> str:
 
 
 def _as_bound(value: Any) -> str:
-    """A parameter as SQL. DuckDB is asked what it makes of a list or a dict: that depends on all that is in it."""
+    """Return a parameter as SQL. DuckDB infers the type of a list or dict, which depends on all its elements."""
     if isinstance(value, list | tuple | dict):
-        # A server's client takes some values that DuckDB's does not.
+        # The remote client accepts some values that DuckDB's client does not.
         with converter() as connection, suppress(Error):
             duck.execute(connection, "SELECT CAST($1 AS VARCHAR), typeof($1)", [value])
             ((text, kind),) = duck.guarded(connection.fetchall)
@@ -90,7 +91,7 @@ def _as_bound(value: Any) -> str:
 
 
 def with_values(text: str, parameters: Parameters) -> str:
-    """A text, which was bound with these parameters before, with literals in their places."""
+    """Replace the parameters in `text` with literals. The text must already have been bound with them."""
     if not parameters:
         return text
     if isinstance(parameters, Mapping):

@@ -1,8 +1,8 @@
-"""Relations and frames that a statement names as if they were tables, written into its text.
+"""This module inlines the relations and frames that a statement names as tables.
 
-A relation becomes its query, so that the planner sees all of it. A frame gets a name that is its alone, so that a
-relation keeps reading it whatever becomes of the variable, and whichever tables are made later.
-Leaves to others: which names stand for objects of the caller (`dbapi/runner.py`).
+A relation is replaced by its query, so that the planner sees all of it. A frame gets a unique name, so that a relation
+keeps reading it even if the variable changes or a table is created later. `dbapi/runner.py` decides which names refer
+to the caller's objects.
 """
 
 from __future__ import annotations
@@ -48,30 +48,31 @@ _NO_ALIAS = frozenset(
         *("WITH", "SHARD", "SHARDS", "COLOCATE", "REFERENCE"),
     }
 )
-"""What may follow a table that has no alias."""
+"""These keywords may follow a table that has no alias."""
 _TAKE_A_QUERY = frozenset({"DESCRIBE", "DESC", "SUMMARIZE", "SHOW", "COPY", "TABLE"})
-"""Words behind which a table has no alias."""
+"""A table that follows one of these keywords takes no alias."""
 
 
 class Source(NamedTuple):
-    """What a name stands for. sql: the name of a table, the call of a function, or a query in parentheses."""
+    """A `Source` replaces a name. `sql` is a table name, a function call or a parenthesized query."""
 
     sql: str
     frames: Mapping[str, object]
 
 
 def frame_source(frame: object) -> Source:
-    """A frame, by a name that no other living object has."""
+    """Return a source for a frame, under a name that no other live object has."""
     name = f"df_{id(frame):x}"
     return Source(name, {name: frame})
 
 
 def written_in(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[str, object]]:
-    """A statement with these in the places of their names, and the frames that it reads then. Raises errors.Error."""
+    """Replace the names of `sources` in a statement, and return its SQL and frames. Raises errors.Error."""
     lexemes = significant(text)
     by_name = {folded(name): source for name, source in sources.items()}
     at = {lexeme.start: index for index, lexeme in enumerate(lexemes)}
-    target = None if lexemes[0].upper == "COPY" else start_of_target(lexemes)  # What is made or changed.
+    # The table being created or written is not replaced.
+    target = None if lexemes[0].upper == "COPY" else start_of_target(lexemes)
     parts, end, frames = [], 0, dict[str, object]()
     for found in sorted(_tables(lexemes), key=lambda one: one.start):
         source = by_name.get(folded(found.name[0]))
@@ -98,7 +99,7 @@ def written_in(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[str,
 
 
 def tables_in(text: str) -> set[str]:
-    """The names without a schema that a statement has for tables, folded."""
+    """Return the folded, unqualified table names in a statement."""
     return {folded(one.name[0]) for one in _tables(significant(text))}
 
 
@@ -107,7 +108,7 @@ def _tables(lexemes: list[Lexeme]) -> list[Reference]:
 
 
 def _call_around(index: int, lexemes: list[Lexeme]) -> tuple[int, int]:
-    """The first and the last lexeme of `query_table('name')`. Refuses any other call that names a relation."""
+    """Return the first and last lexeme index of `query_table('name')`. Reject other calls that name a relation."""
     around = [one.upper or one.text for one in lexemes[max(index - 2, 0) : index + 2]]
     if around[:2] != ["QUERY_TABLE", "("] or around[3:] != [")"]:
         raise NotSupportedError(
@@ -124,7 +125,7 @@ def _has_alias(before: Lexeme | None, behind: Lexeme | None) -> bool:
 
 
 def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
-    """Refuse where a table of a relation would be taken for a common table expression of the statement."""
+    """Reject a statement whose common table expression would shadow a table that the relation reads."""
     if any(lexeme.upper == "WITH" for lexeme in lexemes):
         read = tables_in(f"FROM {source.sql}")
         for index, lexeme in enumerate(lexemes):
@@ -137,7 +138,7 @@ def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
 
 
 def _defines(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a name is that of a common table expression, where that is defined."""
+    """Return whether the name at `index` defines a common table expression."""
     if index == 0 or (lexemes[index - 1].upper or lexemes[index - 1].text) not in ("WITH", "RECURSIVE", ","):
         return False
     if index + 1 < len(lexemes) and lexemes[index + 1].text == "(":

@@ -1,4 +1,4 @@
-"""The relation of a statement that is no query, and so has run at once: it holds what the statement gave."""
+"""This module wraps the result of a non-query statement, which runs immediately, as a materialized relation."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def with_rows(result: Result) -> Result:
-    """A result as DuckDB's client has it: of a statement without rows, how many it changed or that it succeeded."""
+    """Give a result without columns the Count or Success column that DuckDB's client returns."""
     if result.columns:
         return result
     if result.rowcount >= 0:
@@ -34,12 +34,12 @@ def with_rows(result: Result) -> Result:
 
 
 def outcome(connection: Connection, result: Result, alias: str) -> Relation:
-    """The relation of a result. One that comes as Arrow must have been asked for `exactly`."""
+    """Return a materialized relation for a result. An Arrow result must have been requested with `exactly`."""
     return (_OfArrow if result.comes_as_arrow else _OfValues)(connection, result, alias)
 
 
 class _OfValues(Relation):
-    """Rows in memory. Taking them asks no database; for a further step they are a list of VALUES."""
+    """This relation holds Python rows. Fetching needs no database, and further steps read a VALUES list."""
 
     def __init__(self, connection: Connection, result: Result, alias: str) -> None:
         self._kept_columns, self._kept = result.columns, result.fetchall()
@@ -59,7 +59,7 @@ class _OfValues(Relation):
 
 
 class _OfArrow(Relation):
-    """The same for values that Python may not have. For a further step they are a frame."""
+    """This relation holds Arrow rows, for values that Python may not represent. Further steps read them as a frame."""
 
     def __init__(self, connection: Connection, result: Result, alias: str) -> None:
         table = result.fetch_arrow_table()

@@ -1,7 +1,7 @@
-"""The pieces of SQL that a relation's methods are given: a condition, a list of columns, an order.
+"""This module inspects the SQL snippets passed to relation methods, such as conditions and column lists.
 
-Promises: a piece that `checked` returns can stand between others and changes the meaning of none.
-Leaves to others: whether it means anything (DuckDB).
+A snippet that `checked` returns can be embedded without changing the meaning of the surrounding SQL. DuckDB checks
+whether it is valid.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _NAMES = (Kind.WORD, Kind.QUOTED)
 
 
 def checked(text: object) -> str:
-    """A piece without the comments around it. Raises ParserException for what would reach beyond its place."""
+    """Return a snippet without surrounding comments. Raises ParserException unless it is self-contained."""
     if not isinstance(text, str):
         raise ParserException(f"expected an SQL string or an Expression, got {type(text).__name__}")
     lexemes, depth = significant(text), 0
@@ -34,7 +34,7 @@ def checked(text: object) -> str:
 
 
 def outermost(lexemes: list[Lexeme]) -> Iterator[tuple[int, Lexeme]]:
-    """Those that are inside no brackets, and are none, each with its index."""
+    """Yield the lexemes outside all brackets, each with its index. The brackets themselves are left out."""
     depth = 0
     for index, lexeme in enumerate(lexemes):
         depth += lexeme.text in _OPENING
@@ -44,14 +44,14 @@ def outermost(lexemes: list[Lexeme]) -> Iterator[tuple[int, Lexeme]]:
 
 
 def listed(text: str) -> list[str]:
-    """What stands between the commas of a list."""
+    """Split a list at its top-level commas."""
     commas = [lexeme.start for _, lexeme in outermost(significant(text)) if lexeme.text == ","]
     parts = (text[start + 1 : end] for start, end in pairwise([-1, *commas, len(text)]))
     return [checked(part) for part in parts if significant(part)]
 
 
 def bare_names(text: str) -> list[str] | None:
-    """The names in a list that holds nothing else; None for any other."""
+    """Return the names in a list of bare identifiers, or None if it contains anything else."""
     items = [significant(item) for item in listed(text)]
     if all(len(item) == 1 and item[0].kind in _NAMES for item in items):
         return [item[0].identifier for item in items]
@@ -59,12 +59,12 @@ def bare_names(text: str) -> list[str] | None:
 
 
 def mentioned(text: str) -> set[str]:
-    """Whatever in a piece may be a name, folded."""
+    """Return every word of a snippet that may be a name, folded."""
     return {folded(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
 
 
 def counts_on_columns(text: str) -> bool:
-    """Whether a piece may mean something else beside more columns: it has a star, COLUMNS or a position."""
+    """Return whether extra columns could change a snippet's meaning: it has a star, COLUMNS or a position."""
     before = ["", ""]
     for lexeme in significant(text):
         is_star = lexeme.text.startswith("*") and before[-1] in ("", ",", ".", "(", "DISTINCT")
@@ -75,7 +75,7 @@ def counts_on_columns(text: str) -> bool:
 
 
 def qualified(name: object) -> tuple[str, ...]:
-    """The parts of the name of a table. One that SQL would not take without quotes, such as `my table`, is one part."""
+    """Split a table name into its parts. A name that would need quotes, such as `my table`, is a single part."""
     if not isinstance(name, str) or not name:
         raise ProgrammingError(f"invalid table name {name!r}", sqlstate="42602")
     lexemes = significant(name)
@@ -85,5 +85,5 @@ def qualified(name: object) -> tuple[str, ...]:
 
 
 def quoted(name: object) -> str:
-    """The name of a table, as SQL."""
+    """Return a table name as quoted SQL."""
     return ".".join(map(quote_identifier, qualified(name)))

@@ -1,9 +1,8 @@
-"""The query of a relation, kept in its clauses, so that a further step becomes one more clause of the same SELECT.
+"""This module stores a relation's query as clauses, so that a further step can extend the same SELECT.
 
-The planner routes and splits a plain SELECT, and gathers for one that reads from another. So `filter("id = 7")` must
-give `… WHERE id = 7`, as a person would write it. Promises: a step joins the SELECT only where that means the same as
-reading from it; everywhere else the query becomes a subquery.
-Leaves to others: what the columns are, which only the database knows (`relation.py`).
+The planner routes and splits a plain SELECT, but gathers for one that reads a subquery. So `filter("id = 7")` must give
+`… WHERE id = 7`. A step is merged into the SELECT only if that is equivalent to reading from it. Otherwise the query
+becomes a subquery. `relation.py` gets the columns from the database.
 """
 
 from __future__ import annotations
@@ -30,10 +29,10 @@ _DIRECTION = re.compile(r"(?:ASC |DESC )?(?:NULLS (?:FIRST|LAST) )?")
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A SELECT.
+    """A `Query` holds the clauses of one SELECT.
 
-    source: what follows FROM, without `alias`. alias: the name that the relation has there, if it has one.
-    group: with its HAVING. written: the text that says all this, as long as no step has changed anything.
+    `source` is the FROM clause without its optional `alias`. `group` includes any HAVING clause. `written` is the
+    original SQL, until a step changes the query.
     """
 
     source: str
@@ -49,7 +48,7 @@ class Query:
 
     @property
     def text(self) -> str:
-        """As SQL."""
+        """Return the query as SQL."""
         if self.written:
             return self.written
         clauses = {
@@ -69,50 +68,50 @@ class Query:
 
     @property
     def is_cut(self) -> bool:
-        """Whether it has a LIMIT or an OFFSET."""
+        """Return whether the query has a LIMIT or OFFSET."""
         return self.limit is not None or self.offset > 0
 
     @property
     def keeps_rows(self) -> bool:
-        """Whether each of its rows is one of the source, with all of its columns or some."""
+        """Return whether each result row is a source row, with some or all of its columns."""
         is_plain = self.items == "*" or pieces.bare_names(self.items) is not None
         return is_plain and not self.group and not self.is_distinct
 
     @property
     def is_whole_source(self) -> bool:
-        """Whether it is one table, function or subquery, as that is."""
+        """Return whether the query reads one table, function or subquery unchanged."""
         return bool(self.alias) and replace(self, written="") == Query(self.source, self.alias)
 
     def of_source(self) -> Query:
-        """All that it reads from."""
+        """Return a query of the whole source, without the other clauses."""
         return Query(self.source, self.alias)
 
     def nested(self, alias: str) -> Query:
-        """A query that reads from this one, by this name."""
+        """Return a query that reads from this one under `alias`."""
         return Query(self.source if self.is_whole_source else f"({self.text})", alias)
 
     def as_table(self, alias: str) -> str:
-        """As it stands in a FROM, by this name."""
+        """Return the query as a FROM item named `alias`."""
         return self.nested(alias)._from
 
     def filtered(self, condition: str) -> Query:
-        """With one more condition."""
+        """Return the query with an additional WHERE condition."""
         return replace(self, conditions=(*self.conditions, condition), written="")
 
     def selecting(self, items: str, group: str = "") -> Query:
-        """With other columns."""
+        """Return the query with a new select list and grouping."""
         return replace(self, items=items, group=group, written="")
 
     def ordered(self, order: str) -> Query:
-        """In another order."""
+        """Return the query with a new ORDER BY clause."""
         return replace(self, order=order, written="")
 
     def distinct(self) -> Query:
-        """With each row once."""
+        """Return the query with DISTINCT."""
         return replace(self, is_distinct=True, written="")
 
     def cut(self, limit: int | None, offset: int) -> Query:
-        """Some of the rows that it has."""
+        """Return the query with a limit and offset applied on top of its existing ones."""
         if self.limit is not None:
             left = max(self.limit - offset, 0)
             limit = left if limit is None else min(limit, left)
@@ -120,18 +119,18 @@ class Query:
 
 
 def opaque(text: str, alias: str) -> Query:
-    """A query that is taken as a whole: every step reads from it. alias: the name of its relation."""
+    """Wrap SQL so that every further step reads it as a subquery named `alias`."""
     return Query(f"({text})", alias, written=text)
 
 
 def read_query(text: str, alias: str) -> Query:
-    """The query in a text, in its clauses if it has no others than a `Query`. alias: the name of its relation."""
+    """Split SQL into a `Query`. If it has unsupported clauses, wrap it as a subquery named `alias`."""
     clauses = _clauses(text)
     limit = clauses.get("LIMIT", "0")
     if "FROM" not in clauses or not (limit.isascii() and limit.isdigit()):
         return opaque(text, alias)
     if any(lexeme.kind is Kind.PARAMETER for lexeme in significant(clauses.get("ORDER", ""))):
-        return opaque(text, alias)  # Another order would leave a value without its parameter.
+        return opaque(text, alias)  # Replacing the ORDER BY would leave a value without its parameter.
     group = clauses.get("GROUP", "")
     if "HAVING" in clauses:
         if not group:
@@ -149,7 +148,7 @@ def read_query(text: str, alias: str) -> Query:
 
 
 def _clauses(text: str) -> dict[str, str]:
-    """What stands behind each of `_CLAUSES`; nothing for a query that has more to it."""
+    """Return the text after each keyword of `_CLAUSES`, or nothing if the query has other clauses."""
     lexemes = significant(text)
     starts: list[int] = []
     for index, lexeme in pieces.outermost(lexemes):
@@ -171,7 +170,7 @@ def _clauses(text: str) -> dict[str, str]:
 
 
 def by_position(order: str, columns: list[str]) -> str | None:
-    """An order by columns of the result, with their numbers for their names; None if it is by anything else."""
+    """Replace the result column names in an ORDER BY with positions. Return None if it sorts by anything else."""
     names, terms = [folded(column) for column in columns], []
     for term in pieces.listed(order):
         first, *others = significant(term)
@@ -185,7 +184,7 @@ def by_position(order: str, columns: list[str]) -> str | None:
 
 
 def orders_by_place(order: str) -> bool:
-    """Whether an order may depend on which columns the result has, and where."""
+    """Return whether an ORDER BY may depend on the set or positions of the result columns."""
     firsts = (
         next(lexeme for lexeme in significant(term) if lexeme.text != "(") for term in pieces.listed(order)
     )

@@ -1,7 +1,7 @@
-"""The steps that make one relation of another: filter, project, aggregate, order, join and the like.
+"""This module derives relations from other relations, with steps such as filter, project, aggregate and join.
 
-Promises: a relation is never changed; a step gives a new one. Its SQL is that of one SELECT as long as the steps allow
-(`query.py`), and the order of rows is kept wherever DuckDB keeps it.
+Relations are immutable, and each step returns a new one. The SQL stays a single SELECT as long as the steps allow
+(`query.py`), and row order is preserved wherever DuckDB preserves it.
 """
 
 from __future__ import annotations
@@ -35,17 +35,17 @@ _NUMBERS = frozenset(
 _STATISTICS = ("count", "mean", "stddev", "min", "max", "median")
 _OF_NUMBERS_ONLY = frozenset({"mean", "stddev", "median"})
 _VIRTUAL_COLUMNS = frozenset({"rowid", "filename", "file_index", "file_row_number"})
-"""Those that a table or a file has beside what DESCRIBE tells."""
+"""Tables or files have these columns in addition to those that DESCRIBE lists."""
 _unnamed = itertools.count(1)
 
 
 def new_alias() -> str:
-    """For a relation that was given none."""
+    """Return a unique alias for an unnamed relation."""
     return f"unnamed_relation_{next(_unnamed)}"
 
 
 class Relation(Bound, Shortcuts):
-    """A query that has not run yet, and from which others are made. Its methods raise errors.Error."""
+    """A `Relation` is a lazy query from which further queries can be built. Its methods raise errors.Error."""
 
     pivot = Missing("Write the PIVOT in SQL, and reference the relation by its variable name.")
     unpivot = Missing("Write the UNPIVOT in SQL, and reference the relation by its variable name.")
@@ -54,16 +54,16 @@ class Relation(Bound, Shortcuts):
     preview = Missing("Use str(relation.limit(n)).")
 
     def filter(self, filter_expr: str | Expression) -> Relation:
-        """The rows for which a condition holds."""
+        """Keep the rows that satisfy a condition."""
         condition = _sql(filter_expr, str)
         return self._made("FILTER", self._open_for(condition).filtered(condition))
 
     def project(self, *args: Any, groups: str = "") -> Relation:
-        """Other columns: one text as it would follow SELECT, or several names and expressions."""
+        """Select columns, given as one SQL select list or as several names and expressions."""
         items = _items(args)
         if groups:
             return self.aggregate(items, groups)
-        # Anything but a name may be a window, an aggregate or an UNNEST, or take a name that the order has.
+        # Anything but a bare name may be a window, an aggregate or an UNNEST, or shadow a name in ORDER BY.
         is_plain = pieces.bare_names(items) is not None
         if is_plain and not (self._query.order and orders_by_place(self._query.order)):
             query = self._open_for(items, keeps_cut=True)
@@ -74,18 +74,18 @@ class Relation(Bound, Shortcuts):
     select = project
 
     def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
-        """One row for each group; without `group_expr`, for each value of what is no aggregate."""
+        """Compute one row per group. Without `group_expr`, group by all items that are not aggregates."""
         items = _sql(aggr_expr, Expression.as_select)
         group = _sql(group_expr, str) if isinstance(group_expr, Expression) or group_expr else "ALL"
         query = self._open_for(f"{items}, {group}", keeps_order=False)
         return self._made("AGGREGATE", query.selecting(items, group))
 
     def group_by(self, *columns: str | Expression) -> Groups:
-        """The groups of rows that are alike in these columns, for `agg`."""
+        """Group the rows by these columns, for a following `agg`."""
         return Groups(self, _items([_column(one) for one in columns]))
 
     def order(self, order_expr: Any) -> Relation:
-        """In an order, as it would follow ORDER BY."""
+        """Sort the rows by an ORDER BY list."""
         order = _sql(order_expr, Expression.as_order)
         if (
             not self._query.keeps_rows
@@ -96,23 +96,23 @@ class Relation(Bound, Shortcuts):
         return self._made("ORDER", self._open_for(order).ordered(order))
 
     def sort(self, *args: str | Expression) -> Relation:
-        """In the order of the first argument, then of the next."""
+        """Sort the rows by the arguments, the most significant first."""
         return self.order(args)
 
     def limit(self, n: int, offset: int = 0) -> Relation:
-        """At most `n` rows, behind the first `offset`."""
+        """Keep at most `n` rows after skipping the first `offset`."""
         return self._made("LIMIT", self._query.cut(_count(n), _count(offset)))
 
     def head(self, n: int = 5) -> Relation:
-        """The first rows."""
+        """Keep the first `n` rows."""
         return self.limit(n)
 
     def offset(self, n: int) -> Relation:
-        """All rows but the first."""
+        """Skip the first `n` rows."""
         return self._made("LIMIT", self._query.cut(None, _count(n)))
 
     def distinct(self, on: Any = None) -> Relation:
-        """Each row once; with `on`, one row for each value of these columns."""
+        """Remove duplicate rows. With `on`, keep one row per distinct value of those columns."""
         if on is not None:
             several = on if isinstance(on, (list, tuple)) else [on]
             keys = _sql([_column(one) for one in several], str)
@@ -121,7 +121,7 @@ class Relation(Bound, Shortcuts):
         return self._made("DISTINCT", query.distinct())
 
     def unique(self, unique_aggr: str) -> Relation:
-        """The different values of these columns."""
+        """Select the distinct values of these columns."""
         return self.project(unique_aggr).distinct()
 
     def sample(
@@ -132,7 +132,7 @@ class Relation(Bound, Shortcuts):
         seed: int | None = None,
         method: str | None = None,
     ) -> Relation:
-        """So many of its rows, or such a share of them, by chance."""
+        """Take a random sample of `n` rows, or of `percent` percent of the rows."""
         if (n is None) == (percent is None):
             raise InvalidInputException("sample() takes either n or percent")
         size = f"{float(percent or 0)} PERCENT" if n is None else f"{_count(n)} ROWS"
@@ -140,7 +140,7 @@ class Relation(Bound, Shortcuts):
         return self._written("PROJECTION", f"SELECT * FROM {self._as_table()} USING SAMPLE {size} ({how})")
 
     def set_alias(self, alias: str) -> Relation:
-        """The same relation by another name."""
+        """Return the relation under a new alias."""
         other = copy.copy(self)
         other.alias, other.type, other._open = alias, "SUBQUERY_RELATION", None
         if self._query.is_whole_source and not self._query.written:
@@ -153,7 +153,7 @@ class Relation(Bound, Shortcuts):
         return self.project(ColumnExpression(name))
 
     __iter__ = None
-    """Python would else count through `__getitem__`. `iter_rows` gives the rows."""
+    """Without this, Python would iterate through `__getitem__`. Use `iter_rows` for the rows."""
 
     def __getattr__(self, name: str) -> Relation:
         if not name.startswith("_") and name in self:
@@ -164,7 +164,7 @@ class Relation(Bound, Shortcuts):
         raise AttributeError(f"the relation has no attribute or column {name!r}", name=name, obj=self)
 
     def select_types(self, types: Iterable[Any]) -> Relation:
-        """The columns that have one of these types."""
+        """Select the columns that have one of these types."""
         wanted = {str(self._connection.sqltype(type_text(kind))) for kind in types}
         names = [name for name, kind in zip(self.columns, self.types, strict=True) if str(kind) in wanted]
         if not names:
@@ -174,16 +174,16 @@ class Relation(Bound, Shortcuts):
     select_dtypes = select_types
 
     def drop(self, *columns: str) -> Relation:
-        """Without these columns."""
+        """Select all columns except these."""
         return self.project(f"* EXCLUDE ({', '.join(map(quote_identifier, columns))})")
 
     def rename(self, **columns: str) -> Relation:
-        """With other names: `old="new"`."""
+        """Rename columns, given as `old="new"`."""
         pairs = (f"{quote_identifier(old)} AS {quote_identifier(new)}" for old, new in columns.items())
         return self.project(f"* RENAME ({', '.join(pairs)})")
 
     def with_columns(self, **columns: Any) -> Relation:
-        """With these columns, in the places of those that have their names, or at the end."""
+        """Replace the columns with these names in place, and append those that are new."""
         known = set(map(folded, self.columns))
         items = {name: f"{operand(value)} AS {quote_identifier(name)}" for name, value in columns.items()}
         replaced = ", ".join(item for name, item in items.items() if folded(name) in known)
@@ -191,13 +191,13 @@ class Relation(Bound, Shortcuts):
         return self.project(", ".join([f"* REPLACE ({replaced})" if replaced else "*", *added]))
 
     def unnest(self, *columns: str) -> Relation:
-        """A row for each element of the lists in these columns."""
+        """Expand the lists in these columns into one row per element."""
         return self.with_columns(
             **{name: Expression(f"unnest({quote_identifier(name)})") for name in columns}
         )
 
     def describe(self) -> Relation:
-        """Of each column how many values it has, their mean and deviation, the least, the greatest, the median."""
+        """Compute each column's count, mean, standard deviation, minimum, maximum and median."""
         items = [f"unnest([{', '.join(map(quote_string, _STATISTICS))}]) AS aggr"]
         for name, kind in zip(map(quote_identifier, self.columns), self.types, strict=True):
             if kind.id in _NUMBERS:
@@ -209,12 +209,12 @@ class Relation(Bound, Shortcuts):
             items.append(f"unnest([{', '.join(values)}]) AS {name}")
         return self._written("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
 
-    # Two relations.
+    # Joins and set operations.
 
     def join(self, other_rel: Relation, condition: Any, how: str = "inner") -> Relation:
-        """Joined by a condition, or by the columns that `condition` lists.
+        """Join with another relation on a condition, or using the columns that `condition` lists.
 
-        how: `inner`, `left`, `right`, `outer` or `full`, `semi`, `anti`.
+        `how` is `inner`, `left`, `right`, `outer` (or `full`), `semi` or `anti`.
         """
         kind = _JOINS.get(str(how).strip().lower())
         if kind is None:
@@ -225,31 +225,31 @@ class Relation(Bound, Shortcuts):
         return self._joined("JOIN", f"{kind} JOIN", other_rel, f" {'USING' if is_using else 'ON'} ({text})")
 
     def cross(self, other_rel: Relation) -> Relation:
-        """Each of its rows with each of the other's."""
+        """Return the cross product with another relation."""
         return self._joined("CROSS_PRODUCT", "CROSS JOIN", other_rel, "")
 
     def union(self, union_rel: Relation) -> Relation:
-        """Its rows and the other's, all of them."""
+        """Combine with another relation by UNION ALL."""
         return self._combined("UNION ALL", union_rel)
 
     def union_by_name(self, other: Relation, all: bool = True) -> Relation:  # noqa: A002  (the name is DuckDB's)
-        """As `union`, with columns that are matched by their names."""
+        """Combine like `union`, but match columns by name."""
         return self._combined(f"UNION {'ALL ' * all}BY NAME", other)
 
     def except_(self, other_rel: Relation) -> Relation:
-        """Its rows, less one for each that the other has."""
+        """Subtract another relation by EXCEPT ALL."""
         return self._combined("EXCEPT ALL", other_rel)
 
     def intersect(self, other_rel: Relation) -> Relation:
-        """The rows that both have, as often as both have them."""
+        """Intersect with another relation by INTERSECT ALL."""
         return self._combined("INTERSECT ALL", other_rel)
 
     def query(self, virtual_table_name: str, sql_query: str) -> Relation:
-        """As `Connection.sql`, of a text in which the relation has this name."""
+        """Call `Connection.sql` with this relation available as `virtual_table_name`."""
         return self._connection._sql(sql_query, "", None, {virtual_table_name: self})
 
     def map(self, map_function: Callable[[Any], Any], *, schema: Mapping[str, Any] | None = None) -> Relation:
-        """What a function makes of its rows as one DataFrame. It is called now. schema: the columns and types."""
+        """Immediately apply a function to all rows as one DataFrame. `schema` gives the result's columns and types."""
         mapped = self._connection.from_df(map_function(self.df()))
         if schema is None:
             return mapped
@@ -260,13 +260,13 @@ class Relation(Bound, Shortcuts):
     # Tables.
 
     def insert(self, values: Sequence[Any]) -> None:
-        """Add one row to the table that it is."""
+        """Insert one row into the underlying table."""
         places = [str(value) if isinstance(value, Expression) else "?" for value in values]
         given = [value for value in values if not isinstance(value, Expression)]
         self._connection.execute(f"INSERT INTO {self._table('insert')} VALUES ({', '.join(places)})", given)
 
     def update(self, set: Mapping[str, Any], *, condition: str | Expression | None = None) -> None:  # noqa: A002
-        """Give columns of the table that it is new values, in all rows or where a condition holds."""
+        """Update columns of the underlying table, in all rows or in those that satisfy `condition`."""
         changes = ", ".join(f"{quote_identifier(name)} = {operand(value)}" for name, value in set.items())
         where = "" if condition is None else f" WHERE ({_sql(condition, str)})"
         self._all(f"UPDATE {self._table('update')} AS {quote_identifier(self.alias)} SET {changes}{where}")
@@ -276,12 +276,12 @@ class Relation(Bound, Shortcuts):
             raise InvalidInputException(f"{method}() requires a relation returned by table()")
         return self._query.source
 
-    # Making the next one.
+    # Building derived relations.
 
     def _open_for(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
-        """The query to which a step with this piece can be added: its own, or one that reads from that.
+        """Return the query that a step with this snippet can extend: the relation's own, or one that wraps it.
 
-        keeps_order, keeps_cut: whether the step means the same before an ORDER BY, and before a LIMIT, as behind it.
+        `keeps_order` and `keeps_cut` say whether the step commutes with ORDER BY and with LIMIT.
         """
         query, names = self._query, pieces.mentioned(piece)
         fits = (
@@ -294,7 +294,7 @@ class Relation(Bound, Shortcuts):
         return query if fits else query.nested(self.alias)
 
     def _hides_nothing_of(self, piece: str) -> bool:
-        """Whether a piece means the same beside the columns that a projection has left out."""
+        """Return whether a snippet keeps its meaning when the columns that a projection dropped are in scope."""
         shown = set(map(folded, self.columns))
         if len(shown) < len(self._columns) or pieces.counts_on_columns(piece) or self._parameters:
             return False
@@ -339,26 +339,26 @@ class Relation(Bound, Shortcuts):
 
 @dataclass(frozen=True, slots=True)
 class Groups:
-    """What `Relation.group_by` gives. keys: as they follow SELECT."""
+    """`Groups` is the result of `Relation.group_by`. `keys` is the select list of the grouping keys."""
 
     relation: Relation
     keys: str
 
     def agg(self, *aggregates: str | Expression) -> Relation:
-        """One row for each group: its keys, and these."""
+        """Compute one row per group, with its keys and these aggregates."""
         positions = ", ".join(str(number + 1) for number in range(len(pieces.listed(self.keys))))
         return self.relation.aggregate([self.keys, *aggregates], positions)
 
 
 def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
-    """SQL, an expression, or a list of either, as one piece."""
+    """Convert SQL text, an expression, or a list of those into one snippet."""
     several = given if isinstance(given, (list, tuple)) else [given]
     parts = [of_expression(one) if isinstance(one, Expression) else pieces.checked(one) for one in several]
     return ", ".join(pieces.listed(pieces.checked(", ".join(parts))))
 
 
 def _items(given: Sequence[Any]) -> str:
-    """The arguments of `project` as they follow SELECT: one text is SQL, several are names."""
+    """Convert the arguments of `project` to a select list. A single string is SQL, and several are names."""
     return _sql(given[0] if len(given) == 1 else [_column(one) for one in given], Expression.as_select)
 
 

@@ -1,7 +1,8 @@
-"""The methods of a relation that are named after an aggregate or a window function, such as `sum` and `rank`.
+"""This module has the relation methods named after aggregate and window functions, such as `sum` and `rank`.
 
-They share their arguments. expression: a column or any SQL, or a list of them with commas. groups: what follows GROUP
-BY. window_spec: `OVER (…)`, in place of groups. projected_columns: what the result has before the function's values.
+They share their arguments. `expression` is an SQL expression or a comma-separated list of them. `groups` is a GROUP BY
+list, and `window_spec` an `OVER (…)` clause to use instead. `projected_columns` precede the function's values in the
+result.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ def _quantile(function: str) -> Callable[..., Relation]:
 
 
 def _share(share: float) -> str:
-    """With six places, which is how DuckDB names the column, or with all that it has."""
+    """Format a quantile with six decimals, as in DuckDB's column names, or in full if that would round it."""
     return f"{share:f}" if float(f"{share:f}") == share else repr(float(share))
 
 
@@ -109,20 +110,20 @@ def _shifted(function: str) -> Callable[..., Relation]:
 
 
 class Shortcuts(ABC):
-    """What can be projected and aggregated."""
+    """`Shortcuts` adds these methods to a class that implements `project` and `aggregate`."""
 
     @abstractmethod
     def project(self, *args: Any, groups: str = "") -> Relation:
-        """Other columns."""
+        """Select columns."""
 
     @abstractmethod
     def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
-        """One row for each group."""
+        """Compute one row per group."""
 
     def _calling(
         self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
     ) -> Relation:
-        """more: what follows each expression inside the parentheses."""
+        """Apply a function to each expression. `more` is the SQL that follows the expression inside the call."""
         if groups and window:
             raise InvalidInputException("cannot specify both groups and window_spec")
         arguments = [""] if expression is None else pieces.listed(pieces.checked(expression))
@@ -139,7 +140,7 @@ class Shortcuts(ABC):
         function_parameter: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        """Any function of each expression. function_parameter: its further arguments."""
+        """Apply any function to each expression. `function_parameter` holds its further arguments."""
         more = f", {pieces.checked(function_parameter)}" if function_parameter else ""
         return self._calling(
             pieces.checked(function_name), function_aggr, more, group_expr, "", projected_columns
@@ -153,7 +154,7 @@ class Shortcuts(ABC):
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        """The values of each expression in one text."""
+        """Concatenate the values of each expression."""
         return self._calling(
             "string_agg", expression, f", {literal(sep)}", groups, window_spec, projected_columns
         )
@@ -167,16 +168,16 @@ class Shortcuts(ABC):
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        """A bit for each number from `min` to `max`, set for those that occur."""
+        """Compute a bit string with one bit per number from `min` to `max`, set if the number occurs."""
         more = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
         return self._calling("bitstring_agg", expression, more, groups, window_spec, projected_columns)
 
     def value_counts(self, expression: str, groups: str = "") -> Relation:
-        """Each value, and how often it occurs."""
+        """Count how often each value occurs."""
         return self._calling("count", expression, "", groups, "", expression)
 
     def n_tile(self, window_spec: str, num_buckets: int, projected_columns: str = "") -> Relation:
-        """In which of so many equal parts of its window each row is."""
+        """Assign each row to one of `num_buckets` equal parts of its window."""
         return self._calling("ntile", literal(num_buckets), "", "", window_spec, projected_columns)
 
     def nth_value(
@@ -187,7 +188,7 @@ class Shortcuts(ABC):
         ignore_nulls: bool = False,
         projected_columns: str = "",
     ) -> Relation:
-        """Each expression in the row of the window that has this number."""
+        """Compute each expression for row number `offset` of the window."""
         more = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
         return self._calling("nth_value", expression, more, "", window_spec, projected_columns)
 

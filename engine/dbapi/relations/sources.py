@@ -1,4 +1,4 @@
-"""The methods of a connection that give a relation: of a query, a table, values, a file, a frame."""
+"""This module has the connection methods that create relations from queries, tables, values, files and frames."""
 
 from __future__ import annotations
 
@@ -28,35 +28,36 @@ if TYPE_CHECKING:
     from ..connection import Connection
 
 _RUN_AT_ONCE = frozenset({"CALL", "SHOW"})
-"""First words of queries that may change something, or that no other query can read from."""
+"""Queries that begin with these words may have side effects, or cannot be used as subqueries."""
 
 
 class Sources:
-    """Part of `Connection`. Its methods raise errors.Error."""
+    """`Sources` is a mixin of `Connection`. Its methods raise errors.Error."""
 
     @property
     def _self(self) -> Connection:
         return cast("Connection", self)
 
     def sql(self, query: str, *, alias: str = "", params: Parameters = None) -> Relation:
-        """The relation of a query, which runs when its rows are asked for.
+        """Return a lazy relation for a query, which runs when its rows are fetched.
 
-        Any other statement runs now, and its relation holds what it gave. So do all but the last of several.
+        Any other statement runs immediately, and its relation holds the result. Of several statements, all but the last
+        run immediately.
         """
         return self._sql(query, alias, params, {})
 
     query = from_query = sql
 
     def table(self, table_name: str) -> Relation:
-        """The relation of a table."""
+        """Return a relation for a table."""
         return self._named(table_name, "TABLE_RELATION")
 
     def view(self, view_name: str) -> Relation:
-        """The relation of a view."""
+        """Return a relation for a view."""
         return self._named(view_name, "VIEW_RELATION")
 
     def values(self, *args: Any) -> Relation:
-        """Rows that are listed: one as a list or as expressions, several as tuples. The columns are `col0`, `col1`…"""
+        """Return a relation of one row (a list or expressions) or several (tuples), with columns `col0`, `col1`, …"""
         rows = [args] if args and all(isinstance(one, Expression) for one in args) else args
         if not rows or not all(isinstance(row, (list, tuple)) and row for row in rows):
             raise InvalidInputException("values() takes a list of values, or a tuple for each row")
@@ -64,31 +65,31 @@ class Sources:
         return self._of(Source(f"(SELECT * FROM (VALUES {listed}))", {}), "VALUE_LIST_RELATION")
 
     def table_function(self, name: str, parameters: Sequence[Any] | None = None) -> Relation:
-        """The relation of a function that gives rows."""
+        """Return a relation for a call of a table function."""
         call = f"{pieces.quoted(name)}({', '.join(map(literal, parameters or ()))})"
         return self._of_call(call)
 
     def read_csv(self, path_or_buffer: Any, **options: Any) -> Relation:
-        """The relation of CSV files. options: those of DuckDB's method, or of the function in SQL."""
+        """Return a relation for CSV files, with the options of DuckDB's method or of the SQL function."""
         return self._of_files("read_csv", path_or_buffer, options)
 
     def read_parquet(self, path_or_buffer: Any, binary_as_string: bool = False, **options: Any) -> Relation:
-        """The relation of Parquet files. options: those of the function in SQL."""
+        """Return a relation for Parquet files, with the options of the SQL function."""
         options["binary_as_string"] = binary_as_string or None
         return self._of_files("read_parquet", path_or_buffer, options)
 
     def read_json(self, path_or_buffer: Any, **options: Any) -> Relation:
-        """The relation of JSON files. options: those of the function in SQL."""
+        """Return a relation for JSON files, with the options of the SQL function."""
         return self._of_files("read_json", path_or_buffer, options)
 
     from_csv_auto, from_parquet = read_csv, read_parquet
 
     def from_df(self, df: object) -> Relation:
-        """The relation of a DataFrame."""
+        """Return a relation for a DataFrame."""
         return self._of(self._source_of(df), "VIEW_RELATION")
 
     def from_arrow(self, arrow_object: object) -> Relation:
-        """The relation of a table, dataset or stream of Arrow."""
+        """Return a relation for an Arrow table, dataset or stream."""
         return self.from_df(arrow_object)
 
     def _of_files(self, function: str, path: Any, options: Mapping[str, Any]) -> Relation:
@@ -97,7 +98,7 @@ class Sources:
         return self._of_call(files.reading(function, path, options))
 
     def _of_call(self, call: str) -> Relation:
-        """Without an alias, which would become the name of a function's only column."""
+        """Return a relation for a table function. The call gets no alias, which would rename a single column."""
         return Relation(self._self, Query(call), new_alias(), "TABLE_FUNCTION_RELATION")
 
     def _of(self, source: Source, kind: str, alias: str = "") -> Relation:
@@ -113,7 +114,7 @@ class Sources:
         return self._of(Source(table, captured), kind, pieces.qualified(name)[-1])
 
     def _sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
-        """named: objects that the text knows by these names, before any table."""
+        """Implement `sql`. The objects in `named` take precedence over tables of the same names."""
         connection, alias = self._self, alias or new_alias()
         connection._check_open()
         if not isinstance(text, str):
@@ -127,7 +128,8 @@ class Sources:
         with connection._between_statements():
             if len(statements) > 1:
                 self._run_now(text[: last.start], None, named).fetchall()
-            text = " " * last.start + last.text[: lexemes[-1].end]  # So that an error's position is right.
+            # The padding keeps error positions correct.
+            text = " " * last.start + last.text[: lexemes[-1].end]
             if classify(text).kind is not StatementKind.QUERY or lexemes[0].upper in _RUN_AT_ONCE:
                 has_data = lexemes[0].upper in ("CALL", "EXECUTE") or any(
                     one.upper == "RETURNING" for one in lexemes
@@ -135,10 +137,11 @@ class Sources:
                 result = self._run_now(text, parameters, named, exactly if has_data else None)
                 return outcome(connection, result, alias)
             text, frames = self._written_in(text, {**connection._runner.capture(text), **named})
-            # A copy, as the relation may run long after the caller has changed the list.
+            # Copy the parameters, since the caller may change them before the relation runs.
             kept = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
             relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", kept, frames)
-        if len(set(map(folded, relation.columns))) == len(relation.columns):  # Else a subquery renames some.
+        # A subquery would rename duplicate columns.
+        if len(set(map(folded, relation.columns))) == len(relation.columns):
             relation._query = read_query(text.lstrip(), alias)
         return relation
 
@@ -150,7 +153,7 @@ class Sources:
         return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
 
     def _written_in(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
-        """As `naming.written_in`. Frames that the text does not name, as those behind a view, keep their names."""
+        """Inline the objects that `text` names. Other frames, such as those under a view, keep their names."""
         if not objects:
             return text, {}
         named = tables_in(text)
@@ -163,7 +166,7 @@ class Sources:
     def _inline(
         self, text: str, parameters: Parameters, objects: dict[str, Any]
     ) -> tuple[str, Parameters, dict[str, Any]]:
-        """A statement that runs now, with the relations that it names written in, and the frames that it reads."""
+        """Inline the relations that a statement names, and return its SQL, parameters and frames."""
         relations = {name: one for name, one in objects.items() if isinstance(one, Bound)}
         text, frames = self._written_in(text, relations)
         return (
@@ -180,7 +183,7 @@ class Sources:
         return frame_source(named)
 
     def append(self, table_name: str, df: object, *, by_name: bool = False) -> Connection:
-        """Add the rows of a DataFrame to a table: its columns in their order, or by their names."""
+        """Insert a DataFrame into a table, matching columns by position or `by_name`."""
         with self._self._between_statements():
             self._self._runner.append(pieces.quoted(table_name), df, by_name=by_name)
         return self._self

@@ -1,8 +1,7 @@
-"""What SQLAlchemy writes for duckraft: names of types, queries, definitions with the clauses of sharding.
+"""This module compiles SQLAlchemy's types, queries and DDL, including the sharding clauses.
 
-Promises: an integer primary key without a default draws from a sequence, which `sequence_of` names; an element of a
-JSON value is found by its key whatever characters that has.
-Leaves to others: making and dropping the sequences, connections (`dialect.py`).
+An integer primary key without a default takes its values from the sequence that `sequence_of` names. JSON keys may
+contain any characters. `dialect.py` creates and drops the sequences, and manages connections.
 """
 
 from __future__ import annotations
@@ -24,39 +23,39 @@ _RESERVED = (
     " placing primary qualify references returning select show some summarize symmetric table then to trailing true"
     " union unique unpivot using variadic when where window with"
 )
-"""The words that DuckDB 2.0 lists as reserved."""
+"""DuckDB 2.0 lists these words as reserved."""
 
 
 class _Interval(NativeForEmulated, _AbstractInterval):
-    """An INTERVAL, which DuckDB's client gives as a timedelta."""
+    """This is the native INTERVAL type, which DuckDB's client returns as a timedelta."""
 
     __visit_name__ = "interval"
     native = True
 
     @classmethod
     def adapt_emulated_to_native(cls, impl: Any, **kw: Any) -> Any:
-        """This type, for SQLAlchemy's own."""
+        """Return this type in place of SQLAlchemy's emulated one."""
         return cls()
 
 
 class _Path:
-    """Where in a JSON value an element is, as DuckDB's functions take it. A part of a type."""
+    """This type mixin converts JSON keys and indexes into the paths that DuckDB's functions take."""
 
     def bind_processor(self, dialect: Any) -> Any:
-        """What becomes of a key, an index or a sequence of them."""
+        """Return the function that converts a key, an index or a sequence of them to a path parameter."""
         return _path
 
     def literal_processor(self, dialect: Any) -> Any:
-        """The same as text for SQL."""
+        """Return the function that converts a key, an index or a sequence of them to a path literal."""
         return lambda value: quote_string(_path(value))
 
 
 class _JsonIndex(_Path, sa.JSON.JSONIndexType):
-    """A key or an index of a JSON value."""
+    """This is the type of a single JSON key or index."""
 
 
 class _JsonPath(_Path, sa.JSON.JSONPathType):
-    """A sequence of them."""
+    """This is the type of a sequence of JSON keys and indexes."""
 
 
 COLUMN_TYPES: dict[type[Any], type[Any]] = {
@@ -64,11 +63,11 @@ COLUMN_TYPES: dict[type[Any], type[Any]] = {
     sa.JSON.JSONIndexType: _JsonIndex,
     sa.JSON.JSONPathType: _JsonPath,
 }
-"""The types of ours that stand for SQLAlchemy's."""
+"""This maps SQLAlchemy's generic types to their replacements in this dialect."""
 
 
 def _path(value: int | str | Sequence[int | str]) -> str:
-    """A path in DuckDB's JSON: a pointer, which takes any key; for indexes from the end the other notation."""
+    """Return a JSON Pointer, which allows any key, or a JSONPath if an index is negative."""
     steps = [value] if isinstance(value, (int, str)) else value
     if any(isinstance(step, int) and step < 0 for step in steps):
         return "$" + "".join(
@@ -82,12 +81,12 @@ def _escaped(key: str) -> str:
 
 
 def _called(name: str) -> Any:
-    """A method of a type compiler: the type has this name."""
+    """Return a type compiler method that always renders `name`."""
     return lambda self, type_, **kw: name
 
 
 class TypeCompiler(compiler.GenericTypeCompiler):
-    """The names of types in DuckDB."""
+    """`TypeCompiler` renders DuckDB's type names."""
 
     visit_FLOAT = _called("DOUBLE")
     visit_BLOB = visit_BINARY = visit_VARBINARY = _called("BLOB")
@@ -97,21 +96,21 @@ class TypeCompiler(compiler.GenericTypeCompiler):
     visit_interval = _called("INTERVAL")
 
     def visit_DATETIME(self, type_: Any, **kw: Any) -> str:
-        """With a time zone or without."""
+        """Render a timestamp type, with or without a time zone."""
         return "TIMESTAMP WITH TIME ZONE" if type_.timezone else "TIMESTAMP"
 
     visit_TIMESTAMP = visit_DATETIME
 
     def visit_ARRAY(self, type_: Any, **kw: Any) -> str:
-        """A list."""
+        """Render an array as a list type."""
         return str(self.process(type_.item_type)) + "[]" * (type_.dimensions or 1)
 
 
 class SqlCompiler(compiler.SQLCompiler):
-    """Where DuckDB's SQL is not what SQLAlchemy writes for all."""
+    """`SqlCompiler` renders the constructs for which DuckDB differs from SQLAlchemy's generic SQL."""
 
     def limit_clause(self, select: Any, **kw: Any) -> str:
-        """LIMIT and OFFSET, either without the other."""
+        """Render LIMIT and OFFSET, each of which may appear alone."""
         text = ""
         if select._limit_clause is not None:
             text += "\n LIMIT " + self.process(select._limit_clause, **kw)
@@ -120,7 +119,7 @@ class SqlCompiler(compiler.SQLCompiler):
         return text
 
     def visit_json_getitem_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        """An element of a JSON value: JSON itself, or of the type that it is read as."""
+        """Render a JSON element access, as JSON or cast to the requested type."""
         if binary.type._type_affinity is sa.JSON:
             return self._call("json_extract", binary, **kw)
         kind = self.dialect.type_compiler_instance.process(binary.type)
@@ -129,45 +128,45 @@ class SqlCompiler(compiler.SQLCompiler):
     visit_json_path_getitem_op_binary = visit_json_getitem_op_binary
 
     def visit_getitem_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        """An element of a list, or a part of it."""
+        """Render a list subscript or slice."""
         return f"{self.process(binary.left, **kw)}[{self.process(binary.right, **kw)}]"
 
     def visit_slice(self, element: Any, **kw: Any) -> str:
-        """From where to where a part of a list goes."""
+        """Render the bounds of a list slice."""
         return f"{self.process(element.start, **kw)}:{self.process(element.stop, **kw)}"
 
     def visit_regexp_match_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        """Whether a part of a text fits a pattern."""
+        """Render a regular expression match against any part of a string."""
         return self._call("regexp_matches", binary, binary.modifiers["flags"], **kw)
 
     def visit_not_regexp_match_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        """Whether none does."""
+        """Render a negated regular expression match."""
         return f"NOT {self.visit_regexp_match_op_binary(binary, operator, **kw)}"
 
     def visit_regexp_replace_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
-        """A text with what fits a pattern replaced."""
+        """Render a regular expression replacement."""
         return self._call("regexp_replace", binary, binary.modifiers["flags"], **kw)
 
     def _call(self, function: str, binary: Any, flags: str | None = None, **kw: Any) -> str:
-        """A function of the operands of an operator."""
+        """Render a binary operator as a function call."""
         given = [self.process(binary.left, **kw), self.process(binary.right, **kw)]
         if flags is not None:
             given.append(quote_string(flags))
         return f"{function}({', '.join(given)})"
 
     def visit_sequence(self, sequence: Any, **kw: Any) -> str:
-        """The next value of a sequence."""
+        """Render the next value of a sequence."""
         return drawing(self.preparer.format_sequence(sequence))
 
     def visit_empty_set_expr(self, element_types: Any, **kw: Any) -> str:
-        """A query without rows."""
+        """Render a query that returns no rows."""
         nulls = ", ".join("NULL" for _ in element_types or [None])
         return f"SELECT {nulls} WHERE 1 != 1"
 
     def update_from_clause(
         self, update_stmt: Any, from_table: Any, extra_froms: Any, from_hints: Any, **kw: Any
     ) -> str:
-        """More tables that an UPDATE reads."""
+        """Render the FROM clause of a multi-table UPDATE."""
         return "FROM " + ", ".join(
             table._compiler_dispatch(self, asfrom=True, fromhints=from_hints, **kw) for table in extra_froms
         )
@@ -175,24 +174,24 @@ class SqlCompiler(compiler.SQLCompiler):
     def delete_extra_from_clause(
         self, delete_stmt: Any, from_table: Any, extra_froms: Any, from_hints: Any, **kw: Any
     ) -> str:
-        """More tables that a DELETE reads."""
+        """Render the USING clause of a multi-table DELETE."""
         return "USING " + ", ".join(
             table._compiler_dispatch(self, asfrom=True, fromhints=from_hints, **kw) for table in extra_froms
         )
 
 
 class DdlCompiler(compiler.DDLCompiler):
-    """Definitions, with the clauses of sharding."""
+    """`DdlCompiler` renders DDL, including the sharding clauses."""
 
     def get_column_specification(self, column: Any, **kw: Any) -> str:
-        """A column, with the sequence that it draws from."""
+        """Render a column definition, with a sequence default if the column autoincrements."""
         text = super().get_column_specification(column, **kw)
         if draws(column):
             text += f" DEFAULT {drawing(sequence_of(column.table))}"
         return text
 
     def post_create_table(self, table: Any) -> str:
-        """The clauses of sharding."""
+        """Render the sharding clauses."""
         options = table.dialect_options["duckraft"]
         if options["reference"]:
             return " REFERENCE"
@@ -208,13 +207,13 @@ class DdlCompiler(compiler.DDLCompiler):
 
 
 class Preparer(compiler.IdentifierPreparer):
-    """Which names are quoted."""
+    """`Preparer` quotes DuckDB's reserved words."""
 
     reserved_words = set(_RESERVED.split())  # noqa: RUF012  (SQLAlchemy's attribute)
 
 
 def draws(column: Any) -> bool:
-    """Whether a column's values come from the sequence of its table."""
+    """Return whether a column takes its values from its table's implicit sequence."""
     table = column.table
     return (
         table is not None
@@ -226,16 +225,16 @@ def draws(column: Any) -> bool:
 
 
 def sequence_of(table: Any) -> str:
-    """The quoted name of the sequence for a table's primary key."""
+    """Return the quoted name of the sequence for a table's primary key."""
     return sequence_name(table.name, table._autoincrement_column.name, table.schema)
 
 
 def sequence_name(table: str, column: str, schema: str | None) -> str:
-    """The quoted name of the sequence that a column draws from."""
+    """Return the quoted name of a column's implicit sequence."""
     name = quote_identifier(f"{table}_{column}_seq")
     return f"{quote_identifier(schema)}.{name}" if schema else name
 
 
 def drawing(sequence: str) -> str:
-    """The expression for the next value of a sequence. sequence: its quoted name."""
+    """Return the `nextval` call for a quoted sequence name."""
     return f"nextval({quote_string(sequence)})"

@@ -1,17 +1,16 @@
-"""The SQLAlchemy dialect: `create_engine("duckraft:///directory")`.
+"""This module is the SQLAlchemy dialect: `create_engine("duckraft:///directory")`.
 
     duckraft://                       in memory, also duckraft:///:memory:
-    duckraft:///data                  a directory; with four slashes, from the root: duckraft:////srv/data
-    duckraft://user:word@host:5433    a server that speaks the line protocol: what has a host is one
+    duckraft:///data                  a directory; an absolute path has four slashes: duckraft:////srv/data
+    duckraft://user:word@host:5433    any URL with a host is a server that speaks the line protocol
 
-`?shards=4&threads=2&memory_limit=4GB` is for databases in this process. How a table is sharded is said by options of
-`Table`, which reflection gives back: `duckraft_shard_by="HASH (id)"`, `duckraft_shards=4`,
-`duckraft_colocate_with="orders"`, `duckraft_reference=True`.
-Promises: the connections of an engine share one open database, which is closed with the last of them. An integer
-primary key without a default draws from a sequence that is made and dropped with its table. Definitions are no part of
-transactions (docs/transactions.md).
-Leaves to others: what is written (`compiler.py`), names and types of what is there
-(`reflection.py`).
+Embedded databases accept `?shards=4&threads=2&memory_limit=4GB`. Sharding is set by options of `Table`, which
+reflection also returns: `duckraft_shard_by="HASH (id)"`, `duckraft_shards=4`, `duckraft_colocate_with="orders"`,
+`duckraft_reference=True`.
+
+The connections of an engine share one open database, which closes with the last of them. An integer primary key without
+a default uses a sequence that is created and dropped with its table. DDL does not begin a transaction
+(docs/transactions.md). `compiler.py` generates the SQL, and `reflection.py` inspects the schema.
 """
 
 from __future__ import annotations
@@ -53,20 +52,20 @@ _ISOLATION_LEVELS: tuple[IsolationLevel, ...] = (
 )
 _EMBEDDED_OPTIONS = {"shards", "threads", "memory_limit"}
 _HUNG_UP = {"57P01", "57P02", "57P05"}
-"""What a server says before it hangs up: it stops, or has crashed, or the connection was idle for too long."""
+"""A server sends these SQLSTATEs before it disconnects: on shutdown, after a crash, or on an idle timeout."""
 
 
 class _Execution(DefaultExecutionContext):
-    """Values of sequences, for columns that have one as their default."""
+    """This execution context fetches values for columns whose default is a sequence."""
 
     def fire_sequence(self, seq: Any, type_: Any) -> Any:
-        """The next value of a sequence, drawn before the statement."""
+        """Fetch the next value of a sequence before the statement runs."""
         name = self.identifier_preparer.format_sequence(seq)
         return self._execute_scalar(f"SELECT {drawing(name)}", type_)
 
 
 class SharedDatabase:
-    """A database in this process that is open as long as a connection to it is. options: of `Database.open`."""
+    """A `SharedDatabase` is embedded, and stays open while it has connections. `options` go to `Database.open`."""
 
     def __init__(self, path: str | None, options: dict[str, Any]) -> None:
         self._path = path
@@ -76,7 +75,7 @@ class SharedDatabase:
         self._count = 0
 
     def session(self) -> dbapi.AnySession:
-        """A new session, to be followed by one `close`."""
+        """Open a session. Each call must be matched by one `close`."""
         with self._lock:
             if self._database is None:
                 self._database = Database.open(self._path, **self._options)
@@ -84,7 +83,7 @@ class SharedDatabase:
             return self._database.session()
 
     def close(self) -> None:
-        """One connection less."""
+        """Release one connection, and close the database after the last."""
         with self._lock:
             self._count -= 1
             if self._count == 0 and self._database is not None:
@@ -93,7 +92,7 @@ class SharedDatabase:
 
 
 class DuckraftDialect(Reflection, DefaultDialect):
-    """SQLAlchemy's view of duckraft."""
+    """`DuckraftDialect` describes duckraft's features to SQLAlchemy, and opens connections."""
 
     name = "duckraft"
     driver = "duckraft"
@@ -137,11 +136,11 @@ class DuckraftDialect(Reflection, DefaultDialect):
 
     @classmethod
     def import_dbapi(cls) -> Any:
-        """The DB-API module."""
+        """Return the DB-API module."""
         return dbapi
 
     def create_connect_args(self, url: URL) -> tuple[list[Any], dict[str, Any]]:
-        """What `connect` gets for a URL. Raises ProgrammingError for what an embedded database has no use for."""
+        """Return the `connect` arguments for a URL. Raises ProgrammingError for an invalid embedded option."""
         if url.host or "socket" in url.query:
             database = None if url.database is None else quote(url.database, safe="")
             return [url.set(database=database).render_as_string(hide_password=False)], {}
@@ -160,10 +159,10 @@ class DuckraftDialect(Reflection, DefaultDialect):
         return [path], options
 
     def connect(self, *cargs: Any, **cparams: Any) -> Any:
-        """A connection with transactions, as SQLAlchemy wants it."""
+        """Open a connection with autocommit off, as SQLAlchemy expects."""
         (path,) = cargs
         if path is not None and "://" in path:
-            # By name: the way to a server is not the engine's to know.
+            # Imported by name, because the engine must not depend on the network client.
             connection = importlib.import_module("duckraft").connect(path, **cparams)
             connection.autocommit = False
             return connection
@@ -173,17 +172,17 @@ class DuckraftDialect(Reflection, DefaultDialect):
         return dbapi.Connection(shared, autocommit=False)
 
     def get_isolation_level_values(self, dbapi_conn: Any) -> Sequence[IsolationLevel]:
-        """What `isolation_level` may be."""
+        """Return the valid values of `isolation_level`."""
         return _ISOLATION_LEVELS
 
     def set_isolation_level(self, dbapi_connection: Any, level: IsolationLevel) -> None:
-        """For the transactions that follow on a connection."""
+        """Set the isolation level of a connection's future transactions."""
         dbapi_connection.autocommit = level == "AUTOCOMMIT"
         if level != "AUTOCOMMIT":
             dbapi_connection.execute(f"SET default_transaction_isolation = {quote_string(level.lower())}")
 
     def get_isolation_level(self, dbapi_connection: Any) -> IsolationLevel:
-        """That of a connection."""
+        """Return a connection's isolation level."""
         if dbapi_connection.autocommit:
             return "AUTOCOMMIT"
         cursor = dbapi_connection.execute("SHOW default_transaction_isolation")
@@ -191,11 +190,11 @@ class DuckraftDialect(Reflection, DefaultDialect):
         return next(level for level in _ISOLATION_LEVELS if level == found)
 
     def get_default_isolation_level(self, dbapi_conn: Any) -> IsolationLevel:
-        """Where nothing was set."""
+        """Return the isolation level that applies if none was set."""
         return "READ COMMITTED"
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        """Whether an error means that the connection is gone."""
+        """Return whether an error means that the connection is lost."""
         return isinstance(e, dbapi.Error) and (e.sqlstate.startswith("08") or e.sqlstate in _HUNG_UP)
 
 
@@ -214,6 +213,6 @@ def _drop_sequence(table: Any, connection: Any, **kw: Any) -> None:
 
 
 def _define(connection: Any, sql: str) -> None:
-    """Run a definition, or have it written where Alembic makes a script."""
+    """Run a DDL statement, or emit it if Alembic is generating a script."""
     definition: schema.DDL = schema.DDL(sql.replace("%", "%%"))  # type: ignore[no-untyped-call]
     connection.execute(definition)

@@ -1,6 +1,6 @@
-"""What Alembic asks of a database, found by the dialect's name once `dialect.py` is loaded.
+"""This module adds Alembic support. Alembic finds it by the dialect's name once `dialect.py` is loaded.
 
-Promises: each migration is a transaction of its own, so one that fails leaves nothing.
+Each migration runs in its own transaction, so a failed one has no effect.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from alembic.ddl.impl import DefaultImpl
 
 
 class DuckraftImpl(DefaultImpl):
-    """Migrations of a duckraft database."""
+    """`DuckraftImpl` runs Alembic migrations on a duckraft database."""
 
     __dialect__ = "duckraft"
     transactional_ddl = False
 
     def _exec(self, *arguments: Any, **options: Any) -> Any:
-        """Run a step of a migration. Outside of a transaction DB-API would commit a definition by itself."""
+        """Run a migration step inside the transaction. Otherwise the DB-API would commit DDL by itself."""
         driver: Any = (
             None if self.as_sql or self.connection is None else self.connection.connection.dbapi_connection
         )
@@ -32,7 +32,7 @@ class DuckraftImpl(DefaultImpl):
         metadata_unique_constraints: set[Any],
         metadata_indexes: set[Any],
     ) -> None:
-        """Leave out the unique constraints that are there: DuckDB gives them names of its own."""
+        """Exclude unique constraints that already exist from the comparison, since DuckDB names them itself."""
         there = {tuple(one.columns.keys()): one for one in conn_uniques}
         for wanted in list(metadata_unique_constraints):
             found = there.get(tuple(wanted.columns.keys()))

@@ -1,4 +1,4 @@
-"""What is there, for SQLAlchemy's inspector: from DuckDB's own lists, which show the user's tables and no shards."""
+"""This module serves SQLAlchemy's inspector from DuckDB's catalog functions, which list tables but no shards."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _CLAUSE = re.compile(r"SHARD BY (?P<by>.*?)(?: SHARDS (?P<shards>\d+))?", re.DOT
 
 
 class Native(UserDefinedType[Any]):
-    """A type of DuckDB's that SQLAlchemy has no word for, such as a STRUCT. name: as DuckDB writes it."""
+    """`Native` is a DuckDB type that SQLAlchemy lacks, such as a STRUCT. `name` is DuckDB's spelling."""
 
     cache_ok = True
 
@@ -43,12 +43,12 @@ class Native(UserDefinedType[Any]):
         self.name = name
 
     def get_col_spec(self, **kw: Any) -> str:
-        """The type in a definition."""
+        """Return the type as written in DDL."""
         return self.name
 
 
 def type_of(name: str) -> TypeEngine[Any]:
-    """SQLAlchemy's type for one of DuckDB's."""
+    """Return the SQLAlchemy type for a DuckDB type name."""
     if name.endswith("[]"):
         return sa.ARRAY(type_of(name[:-2])) if not name.endswith("[][]") else Native(name)
     if name == "TIMESTAMP WITH TIME ZONE":
@@ -61,7 +61,7 @@ def type_of(name: str) -> TypeEngine[Any]:
 
 
 class Reflection:
-    """The part of a dialect that tells what is there. Names of schemas: None is `main`."""
+    """`Reflection` is the dialect's mixin for schema inspection. A schema of None means the default, `main`."""
 
     default_schema_name: str | None = "main"
 
@@ -73,7 +73,7 @@ class Reflection:
         return schema or self.default_schema_name or "main"
 
     def _of_table(self, connection: Any, sql: str, table: str, schema: str | None) -> list[Any]:
-        """Rows about a table. Raises NoSuchTableError."""
+        """Run a catalog query about one table and return its rows. Raises NoSuchTableError."""
         rows = self._rows(connection, sql, schema, table)
         if not rows and not self.has_table(connection, table, schema):
             raise NoSuchTableError(table)
@@ -87,7 +87,7 @@ class Reflection:
 
     @reflection.cache
     def get_schema_names(self, connection: Any, **kw: Any) -> list[str]:
-        """The schemas of the database."""
+        """Return the names of the database's schemas."""
         found = connection.exec_driver_sql(
             "SELECT DISTINCT schema_name FROM duckdb_schemas()"
             " WHERE database_name = system.main.current_database() ORDER BY ALL"
@@ -96,12 +96,12 @@ class Reflection:
 
     @reflection.cache
     def get_table_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        """The tables of a schema."""
+        """Return the names of a schema's tables."""
         return self._names(connection, "table_name", "duckdb_tables()", "NOT temporary", schema)
 
     @reflection.cache
     def get_temp_table_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        """The temporary tables of this connection."""
+        """Return the names of this connection's temporary tables."""
         found = connection.exec_driver_sql(
             "SELECT table_name FROM duckdb_tables() WHERE temporary ORDER BY ALL"
         )
@@ -109,14 +109,14 @@ class Reflection:
 
     @reflection.cache
     def get_view_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        """The views of a schema."""
+        """Return the names of a schema's views."""
         return self._names(
             connection, "view_name", "duckdb_views()", "NOT internal AND NOT temporary", schema
         )
 
     @reflection.cache
     def get_sequence_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        """The sequences of a schema."""
+        """Return the names of a schema's sequences."""
         return self._names(connection, "sequence_name", "duckdb_sequences()", "true", schema)
 
     def _names(
@@ -132,8 +132,8 @@ class Reflection:
 
     @reflection.cache
     def has_table(self, connection: Any, table_name: Any, schema: str | None = None, **kw: Any) -> bool:
-        """Whether there is such a table or view."""
-        if not isinstance(table_name, str):  # pandas asks for whatever it is given as a query.
+        """Return whether a table or view exists."""
+        if not isinstance(table_name, str):  # pandas passes whatever object it was given as a query.
             return False
         rows = self._rows(
             connection,
@@ -146,19 +146,19 @@ class Reflection:
 
     @reflection.cache
     def has_schema(self, connection: Any, schema_name: str, **kw: Any) -> bool:
-        """Whether there is such a schema."""
+        """Return whether a schema exists."""
         return schema_name in self.get_schema_names(connection, **kw)
 
     @reflection.cache
     def has_sequence(self, connection: Any, sequence_name: str, schema: str | None = None, **kw: Any) -> bool:
-        """Whether there is such a sequence."""
+        """Return whether a sequence exists."""
         return sequence_name in self.get_sequence_names(connection, schema, **kw)
 
     @reflection.cache
     def get_view_definition(
         self, connection: Any, view_name: str, schema: str | None = None, **kw: Any
     ) -> str:
-        """The text of a view."""
+        """Return the SQL of a view."""
         rows = self._of_table(
             connection,
             "SELECT sql FROM duckdb_views()"
@@ -174,7 +174,7 @@ class Reflection:
     def get_columns(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
-        """The columns of a table or a view. A key that draws from its own sequence has no other default."""
+        """Return the columns of a table or view. A key with an implicit sequence is autoincrement, with no default."""
         key = self.get_pk_constraint(connection, table_name, schema, **kw)["constrained_columns"]
         rows = self._of_table(
             connection,
@@ -215,7 +215,7 @@ class Reflection:
     def get_pk_constraint(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> Any:
-        """The primary key of a table."""
+        """Return a table's primary key."""
         for row in self._constraints(connection, table_name, schema, "PRIMARY KEY"):
             return {"constrained_columns": list(row["columns"]), "name": row["name"]}
         return {"constrained_columns": [], "name": None}
@@ -224,7 +224,7 @@ class Reflection:
     def get_foreign_keys(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
-        """The foreign keys of a table."""
+        """Return a table's foreign keys."""
         return [
             {
                 "name": row["name"],
@@ -241,7 +241,7 @@ class Reflection:
     def get_unique_constraints(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
-        """The unique constraints of a table."""
+        """Return a table's unique constraints."""
         found = self._constraints(connection, table_name, schema, "UNIQUE")
         return [{"name": row["name"], "column_names": list(row["columns"])} for row in found]
 
@@ -249,7 +249,7 @@ class Reflection:
     def get_check_constraints(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
-        """The checks of a table."""
+        """Return a table's check constraints."""
         found = self._constraints(connection, table_name, schema, "CHECK")
         return [{"name": row["name"], "sqltext": row["expression"]} for row in found]
 
@@ -257,7 +257,7 @@ class Reflection:
     def get_indexes(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
-        """The indexes of a table, without those of constraints."""
+        """Return a table's indexes, except those that back constraints."""
         rows = self._of_table(
             connection,
             "SELECT index_name, is_unique, expressions::VARCHAR[] AS expressions FROM duckdb_indexes()"
@@ -273,7 +273,7 @@ class Reflection:
     def get_table_comment(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> Any:
-        """The comment on a table."""
+        """Return a table's comment."""
         rows = self._of_table(
             connection,
             "SELECT comment FROM duckdb_tables() WHERE database_name = system.main.current_database()"
@@ -287,7 +287,7 @@ class Reflection:
     def get_table_options(
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> dict[str, Any]:
-        """How a table is sharded, as the options with which `Table` says so."""
+        """Return a table's sharding as `Table` options."""
         rows = self._of_table(
             connection,
             "SELECT strategy, clause FROM duckraft.tables WHERE table_schema = ? AND table_name = ?",
@@ -306,7 +306,7 @@ class Reflection:
 
 
 def _index(name: str, unique: bool, expressions: Sequence[str]) -> dict[str, Any]:
-    """An index. expressions: as DuckDB lists them, such as `"a b"` and `(lower(v))`."""
+    """Describe an index from its expressions as DuckDB lists them, such as `"a b"` and `(lower(v))`."""
     columns = [_column(text) for text in expressions]
     found: dict[str, Any] = {"name": name, "unique": unique, "column_names": columns}
     if None in columns:
@@ -315,7 +315,7 @@ def _index(name: str, unique: bool, expressions: Sequence[str]) -> dict[str, Any
 
 
 def _column(text: str) -> str | None:
-    """The name that an expression is; None if it is more than a name."""
+    """Return the column name if an expression is just a name, and otherwise None."""
     if re.fullmatch(r'"(?:[^"]|"")+"', text):
         return text[1:-1].replace('""', '"')
     return text if re.fullmatch(r"[A-Za-z_]\w*", text) else None

@@ -1,7 +1,7 @@
-"""Names that functions get as values: by way of a macro, or as an expression.
+"""This module resolves object names that are passed to functions as values, through a macro or an expression.
 
-Promises: a name that is computed is never looked for in `main` behind the path's back. It is worked out if it is made
-of constants and variables, and refused otherwise.
+A computed name never bypasses the search path by silently resolving in `main`. It is evaluated if it consists of
+constants and variables, and rejected otherwise.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ from ...types import quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
 _OF_DUCKDB = {"histogram": [(0, "source")], "histogram_values": [(0, "source")]}
-"""Its macros that read the table which an argument names, with the place and the name of that."""
+"""These built-in macros read a table that an argument names. Each maps to that argument's position and name."""
 _HARMLESS = frozenset({"GETVARIABLE", "CONCAT", "FORMAT", "LOWER", "CAST", "AS", "VARCHAR", "TEXT"})
 _IN_FULL = frozenset({"PG_GET_SERIAL_SEQUENCE", "PG_CATALOG", "DUCKRAFT_PG"})
-"""How calls begin that give a name with its schema."""
+"""Calls that begin with these words return a schema-qualified name."""
 _NAMES = (Kind.WORD, Kind.QUOTED)
 _READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
 
 
 def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
-    """The value of each such expression, as a string. Raises errors.Error."""
+    """Yield edits that replace each computed name with its value as a string literal. Raises errors.Error."""
     for call in found.names:
         if call.sort is not Sort.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
             continue
@@ -43,7 +43,7 @@ def computed(context: Context, sql: str, lexemes: list[Lexeme], found: Reference
         elif all(
             one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _HARMLESS for one in given
         ):
-            with at_position(start + 1):  # As a statement, so that rights are checked.
+            with at_position(start + 1):  # Run it as a statement, so that privileges are checked.
                 ((value,),) = context.run(f"SELECT {sql[start:end]}").fetchall()
             if isinstance(value, str):
                 yield Edit(start, end, quote_string(value))
@@ -60,7 +60,7 @@ def computed(context: Context, sql: str, lexemes: list[Lexeme], found: Reference
 def tables_of_macros(
     lexemes: list[Lexeme], found: References, definitions: Iterable[Definition]
 ) -> list[Reference]:
-    """The arguments that macros pass on to `query_table`."""
+    """Return the table names that macro calls pass on to `query_table`."""
     calls = [one for one in found.names if one.sort is Sort.FUNCTION and one.receiver is None]
     called = {one.name[-1].lower() for one in calls}
     reading = {
@@ -80,7 +80,7 @@ def tables_of_macros(
 
 
 def _is_plain(given: list[Lexeme]) -> bool:
-    """Whether an argument is a string, perhaps with a cast, or a list of strings."""
+    """Return whether an argument is a string literal, optionally cast, or a list of string literals."""
     if given[0].text == "[":
         return all(one.kind is Kind.STRING or one.text in "[,]" for one in given)
     return given[0].kind is Kind.STRING and (len(given) == 1 or (given[1].text == "::" and len(given) <= 5))
@@ -94,7 +94,7 @@ def _relation(given: list[Lexeme]) -> list[Reference]:
 
 
 def _read_parameters(definition: str) -> list[tuple[int, str]]:
-    """The place and the name of each parameter of a macro that names a table."""
+    """Return the position and name of each macro parameter that names a table."""
     read = {name.lower() for name in _READ.findall(definition)}
     lexemes = significant(definition) if read else []
     opening = next((index for index, one in enumerate(lexemes) if one.text == "("), len(lexemes))
@@ -107,5 +107,5 @@ def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]
 
 
 def _between(lexemes: list[Lexeme], opening: int) -> Iterator[list[Lexeme]]:
-    """What commas separate in the parentheses that open at this index."""
+    """Yield the comma-separated items in the parentheses that open at index `opening`."""
     return (lexemes[first:end] for first, end in arguments(lexemes, opening) if first < end)

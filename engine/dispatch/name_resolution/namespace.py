@@ -1,6 +1,6 @@
-"""What is there for one session to name: in the catalog, in attached databases, and among its temporary things.
+"""This module looks up the objects that a session can name: in the catalog, attached databases and `temp`.
 
-Promises: DuckDB is asked only about what the catalog does not have, and again only after a definition.
+DuckDB is queried only for what the catalog does not track, and its answer is cached until the next DDL.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from ...parser.references import Sort
 from ...storage import duck
 
 Names = frozenset[tuple[str, str, str]]
-"""(database, schema, name), in small letters. The name of a schema stands in it twice."""
+"""This is a set of lowercase (database, schema, name) triples. A schema has its own name as `name`."""
 
 _LISTS = {
     Sort.RELATION: f"table_name FROM {LISTS}.duckdb_tables() UNION ALL"
@@ -24,7 +24,7 @@ _LISTS = {
     Sort.INDEX: f"index_name FROM {LISTS}.duckdb_indexes()",
     Sort.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
 }
-"""By the lists that users see: they have the indexes of shards as those of the tables."""
+"""These queries read the user-facing catalog functions, which show the shards' indexes as those of the tables."""
 _SORTS = {
     "VIEW": Sort.RELATION,
     "MACRO": Sort.FUNCTION,
@@ -35,7 +35,7 @@ _SORTS = {
 
 
 class Known:
-    """Used by the thread of its session."""
+    """`Known` checks whether objects exist. Only its session's thread uses it."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -45,7 +45,7 @@ class Known:
         self._asked: dict[Sort, Names] = {}
 
     def has(self, sort: Sort, database: str, schema: str, name: str) -> bool:
-        """Whether there is such a thing. Raises errors.Error."""
+        """Return whether an object exists. Raises errors.Error."""
         key = (database.lower(), schema.lower(), name.lower())
         if key[0] == HOME and sort is not Sort.INDEX:
             return key in self._in_catalog(sort)
@@ -55,11 +55,11 @@ class Known:
         return may_have and key in self._in_duckdb(sort)
 
     def has_schema(self, database: str, schema: str) -> bool:
-        """Whether there is such a schema. Raises errors.Error."""
+        """Return whether a schema exists. Raises errors.Error."""
         return self.has(Sort.SCHEMA, database, schema, schema)
 
     def is_database(self, name: str) -> bool:
-        """Whether a database of this name is there. Raises errors.Error."""
+        """Return whether a database of this name exists. Raises errors.Error."""
         may_be_attached = self._context.gateway.has_foreign_functions
         return name.lower() == HOME or (may_be_attached and self.has_schema(name, "main"))
 

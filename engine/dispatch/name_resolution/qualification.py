@@ -1,7 +1,7 @@
-"""Names as they must be written to mean without a search path what they mean with one.
+"""This module qualifies names so that they keep their meaning without the session's search path.
 
-Promises: a name stays as it is where it means the same, and where nothing is called so: it may be a file, or one of
-DuckDB's own. What the path does not reach is not found. Qualifying what was qualified changes nothing.
+A name is left alone if its meaning would not change, or if no object has it, since it may be a file or a DuckDB
+built-in. Objects outside the path are not found. Qualification is idempotent.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ _PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 def is_usual(path: SearchPath) -> bool:
-    """Whether names mean by a path what they mean without any."""
+    """Return whether a search path resolves names just as the default does."""
     return bool(path.searched) and all(_same(place, _HOME) for place in path.searched)
 
 
 class Qualifier:
-    """For one statement."""
+    """A `Qualifier` qualifies the names of one statement."""
 
     def __init__(self, path: SearchPath, known: Known, head: Head) -> None:
         self._known = known
         self._head = head
         self._places = [Place(place.database or HOME, place.schema) for place in path.searched]
         self._named = {place.database.lower() for place in path.places}
-        """The databases that the path names: only in these does `database.name` go by it."""
+        """The path names these databases. Only for them is `database.name` resolved through the path."""
         self._database = path.current.database or HOME
         self._own: Place | None = None
-        """Where that is which a definition makes or changes."""
+        """This is the database and schema of the object that a DDL statement creates or alters."""
 
     def edits(self, references: Sequence[Reference]) -> Iterator[Edit]:
-        """Those for the names of its head, and for the others. Raises errors.Error."""
+        """Yield the edits that qualify the names in the statement's head and in `references`. Raises errors.Error."""
         made, used = self._head.made, self._head.used
         if made is not None:
             self._own = self._place_for(made)
@@ -56,7 +56,7 @@ class Qualifier:
             )
 
     def _place_for(self, made: Reference) -> Place | None:
-        """Where something is made; None if its name says it all."""
+        """Return the schema in which to create an object, or None if its name needs no qualification."""
         if made.sort is Sort.SCHEMA:
             return Place(self._database, MAIN) if len(made.name) == 1 else None
         there = (one for one in self._candidates(made, self._places) if self._has_schema(one))
@@ -95,7 +95,7 @@ class Qualifier:
         return may_be and self._known.has(reference.sort, _TEMPORARY.database, MAIN, last)
 
     def _is_read_at_own_place(self, reference: Reference) -> bool:
-        """Whether DuckDB looks for a name beside the view or table that has it, whoever uses that."""
+        """Return whether DuckDB resolves a name in the schema of the view or table that contains it, for any caller."""
         is_default = reference.sort is Sort.SEQUENCE and self._head.kind == "TABLE"
         is_attached = self._own is not None and self._own.database.lower() != HOME
         is_in_view = self._head.kind == "VIEW" and self._head.made is not None
@@ -109,12 +109,13 @@ class Qualifier:
             if reference.is_parent or reference.in_string:
                 return len(reference.name) == 1 and _same(place, _HOME) and _same(own, _HOME)
             return len(reference.name) == 1 and (_same(place, _HOME) or _same(place, own))
-        # Without the name of the database, which may be attached under another one the next time.
+        # Omit the database name, since the file may be attached under another name next time.
         is_beside = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
         return is_beside and _same(place, own)
 
     def _of_missing(self, reference: Reference) -> Iterator[Edit]:
-        """For a name that the path does not find: a call as in `x.f()`, or what must not be found without it either."""
+        """Yield edits for an unresolved name: a method call `x.f()`, or an object that must stay hidden from the path.
+        """
         *qualifiers, last = reference.name
         if reference.receiver is not None:
             place = self._find(Reference(Sort.FUNCTION, (last,), 0, 0), self._places)
@@ -122,7 +123,7 @@ class Qualifier:
             if place is not None and not _same(place, _HOME) and not is_full:
                 start, dot, end = reference.receiver
                 yield Edit(start, start, f"{self._written(place, Sort.FUNCTION, (last,))}(")
-                yield Edit(dot, end, ", ")  # DuckDB takes a comma behind the last argument.
+                yield Edit(dot, end, ", ")  # DuckDB accepts a trailing comma after the last argument.
                 return
         schema = qualifiers[0] if qualifiers else MAIN
         if len(qualifiers) < 2 and self._known.has(reference.sort, HOME, schema, last):
@@ -131,14 +132,14 @@ class Qualifier:
             yield from self._at(Place(self._database, schema) if qualifiers else first, reference)
 
     def _find(self, reference: Reference, places: Sequence[Place]) -> Place | None:
-        """The first place that has what a name may mean."""
+        """Return the first schema that contains the named object, or None."""
         for place in self._candidates(reference, places):
             if self._known.has(reference.sort, place.database, place.schema, reference.name[-1]):
                 return place
         return None
 
     def _candidates(self, reference: Reference, places: Sequence[Place]) -> Sequence[Place]:
-        """Where a name may be: by its first part in a schema of that name, or in a database of that name."""
+        """Return the schemas to search for a name. The first of two parts may be a schema or a database."""
         if len(reference.name) != 2:
             return places if len(reference.name) == 1 else ()
         first = reference.name[0]
@@ -150,7 +151,7 @@ class Qualifier:
         return [*found, Place(self._database, first)]
 
     def _at(self, place: Place, reference: Reference) -> Iterator[Edit]:
-        """What has a name mean the thing at this place, unless it does."""
+        """Yield the edit that makes a name refer to the object in `place`, unless it already does."""
         *qualifiers, last = reference.name
         is_home = place.database.lower() == HOME
         if reference.sort is Sort.SCHEMA:
@@ -159,13 +160,14 @@ class Qualifier:
                 yield Edit(reference.start, reference.end, text)
         elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
             text = self._written(place, reference.sort, (last, *reference.behind), bare=reference.in_string)
-            if reference.sort is Sort.TYPE and reference.is_source:  # There it cannot have a schema.
+            # In this position a type name cannot be qualified.
+            if reference.sort is Sort.TYPE and reference.is_source:
                 text = f"(SELECT unnest(enum_range(CAST(NULL AS {text}))))"
             yield Edit(reference.start, reference.end, quote_string(text) if reference.in_string else text)
 
     def _written(self, place: Place, sort: Sort, name: Sequence[str], *, bare: bool = False) -> str:
-        """bare: without quotes where none are needed; no word in a string is a keyword."""
-        # On a shard, too, a schema alone is the one with the tables; but macros and types are at the gateway only.
+        """Return a qualified name as SQL. `bare` omits needless quotes, for a string, in which no word is a keyword."""
+        # A schema alone also finds the tables on a shard, but macros and types exist only on the gateway.
         is_short = place.database.lower() == HOME and sort not in (Sort.FUNCTION, Sort.TYPE)
         parts = [place.schema, *name]
         if not is_short or self._known.is_database(place.schema):

@@ -1,8 +1,9 @@
-"""Whether a second run of a query reads what the first one has read, and does nothing else.
+"""This module decides whether rerunning a query would read the same data and have no side effects.
 
-Promises: a text passes only if all that it reads, by way of views and macros too, is known to be a table of this
-database or rows made of its arguments. So files, frames, system tables and tables over groups do not.
-Leaves to others: that the session has run nothing in between, and the second run itself (`proxy/lines/holding.py`).
+A query qualifies only if everything that it reads, also through views and macros, is a local table or rows generated
+from arguments. Files, frames, system tables and distributed tables disqualify it.
+
+`proxy/lines/holding.py` ensures that the session has run nothing in between, and reruns the query.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """How often the rows, the definitions and the settings of a database were changed."""
+    """A `Moment` holds the version counters of a database's rows, catalog and settings."""
 
     rows: int
     definitions: int
@@ -32,21 +33,21 @@ class Moment:
 
 
 def moment_of(gateway: Gateway) -> Moment:
-    """The present one. Costs next to nothing."""
+    """Return the database's current version counters. This is very cheap."""
     return Moment(gateway.versions.total, gateway.catalog.version, gateway.settings_version)
 
 
 def is_repeatable(context: Context, sql: str, since: Moment) -> bool:
-    """Whether all runs of a query that began between then and now have read the same. sql: with names resolved."""
+    """Return whether all runs of a query begun after `since` have read the same data. `sql` has resolved names."""
     gateway = context.gateway
     if context.has_own_macros or gateway.has_foreign_functions:
-        return False  # Temporary views count among its macros: the catalog has no text of either.
+        return False  # Temporary views count as the session's macros: the catalog has the SQL of neither.
     if context.security.values or may_have_policies(context):
         return False
     tables = _tables_read(context, sql)
     if tables is None:
         return False
-    # In this order: a change that ends in between is counted by then.
+    # The order matters: a write that finishes between the two reads is counted by the second.
     is_changing, now = gateway.versions.is_changing, moment_of(gateway)
     if tables and (is_changing or now.rows != since.rows):
         return False
@@ -54,7 +55,7 @@ def is_repeatable(context: Context, sql: str, since: Moment) -> bool:
 
 
 def _tables_read(context: Context, sql: str) -> set[str] | None:
-    """The names of the tables that a query may read; None if its rows depend on anything else."""
+    """Return the names of the tables that a query may read, or None if its rows depend on anything else."""
     catalog = context.gateway.catalog
     texts, seen, tables = [sql], set[str](), set[str]()
     while texts:
@@ -69,14 +70,14 @@ def _tables_read(context: Context, sql: str) -> set[str] | None:
                 return None
             if name not in seen:
                 seen.add(name)
-                # Those of all schemas: in a view, a name may mean one of its own.
+                # Search all schemas, since a name in a view may resolve in the view's own schema.
                 texts += [known.sql for known in catalog.definitions if known.key[2] == name]
                 tables |= {table for _, table in catalog.tables if table == name}
     return tables
 
 
 def _is_known(context: Context, reference: Reference) -> bool:
-    """Whether a relation or a function is the catalog's, or one of DuckDB's that reads nothing."""
+    """Return whether a relation or function is in the catalog, or is a DuckDB built-in that reads nothing."""
     catalog = context.gateway.catalog
     *before, name = map(folded, reference.name)
     schema = ".".join(before) or "main"
@@ -84,7 +85,7 @@ def _is_known(context: Context, reference: Reference) -> bool:
     if reference.sort is Sort.FUNCTION:
         return not reference.is_source or name in GENERATORS or "MACRO TABLE" in kinds
     if name in context.temporaries and not before:
-        return name not in context.borrowed  # A table that only this session can change.
+        return name not in context.borrowed  # Only this session can write a temporary table.
     if any(table == name for _, table in catalog.grouped):
         return False
     return "VIEW" in kinds or catalog.table(schema, name) is not None

@@ -1,6 +1,6 @@
-"""The texts of one session, as they mean the same in any.
+"""This module rewrites a session's SQL so that it means the same in any session.
 
-Promises: columns are called as in the user's own text, and errors have their positions in it.
+Result column names and error positions still correspond to the user's original text.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class _Resolved:
-    """What came of a text. has_names: whether that depends on what the catalog has."""
+    """A `_Resolved` is the cached rewrite of a statement. `has_names` says whether it depends on the catalog."""
 
     translation: Translation | None
     has_names: bool
@@ -54,9 +54,9 @@ class _Resolved:
 
 
 class Resolver:
-    """Made by a session that needs one, and used by its thread.
+    """A `Resolver` is created on demand by a session, and used only by its thread.
 
-    prepare: called before the catalog or DuckDB is asked what is there.
+    `prepare` is called before any lookup in the catalog or DuckDB.
     """
 
     def __init__(self, context: Context, prepare: Callable[[], None]) -> None:
@@ -66,13 +66,13 @@ class Resolver:
         self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_REMEMBERED)
         self._has_names = False
         self._aliases: BoundedCache[str, str] = BoundedCache(_REMEMBERED)
-        """What must follow a column of a SELECT for it to keep its name, by its text."""
+        """This maps the text of a select item to the alias clause that preserves its column name."""
 
     def resolved(self, sql: str, *, only_names: bool = False) -> Translation | None:
-        """A statement in DuckDB's SQL as it runs; None if it runs as it stands. Raises errors.Error.
+        """Return the rewritten form of a statement in DuckDB's SQL, or None if it runs unchanged.
 
-        Then the open transaction has failed, as with every other error of a statement. only_names: what it asks of the
-        session stays, for a dialect that answers that in its own way.
+        `only_names` leaves calls such as `current_schema()` alone, for a dialect that answers them itself. Raises
+        errors.Error, which aborts the open transaction like any other statement error.
         """
         try:
             known = self._texts.get((sql, only_names))
@@ -86,7 +86,7 @@ class Resolver:
             raise
 
     def undefined(self, names: Sequence[str]) -> list[str]:
-        """Those of some names without a schema that mean no table and no view. Raises errors.Error."""
+        """Return the unqualified `names` that resolve to no table or view. Raises errors.Error."""
         self._prepare()
         path = self._context.search_path or SearchPath()
         places = [("temp", MAIN), *((place.database or HOME, place.schema) for place in path.searched)]
@@ -97,7 +97,7 @@ class Resolver:
         ]
 
     def _circumstances(self) -> tuple[object, ...]:
-        """All on which it depends what comes of a text."""
+        """Return all state on which the rewrite of a statement depends."""
         context, gateway = self._context, self._context.gateway
         settings = emulated_settings.values(context)
         return (
@@ -106,14 +106,14 @@ class Resolver:
             context.temporaries,
             settings,
             gateway.catalog.version,
-            gateway.catalog.sequences,  # They come and go within a version.
+            gateway.catalog.sequences,  # Sequences can be created and dropped within one catalog version.
             gateway.names_epoch,
         )
 
     def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
         self._has_names, circumstances = False, self._circumstances()
         if only_names and first_word(sql) == "PREPARE":
-            return _Resolved(None, False, circumstances)  # Its text is kept as it is written.
+            return _Resolved(None, False, circumstances)  # A prepared statement is stored as written.
         before = self._with_values(sql)
         text = sql if before is None else before.text
         translation = translation_of(text, self._edits(text, only_names=only_names))
@@ -124,19 +124,19 @@ class Resolver:
         return known
 
     def _with_values(self, sql: str) -> Translation | None:
-        """The statement with strings for the names that it computes."""
+        """Replace a statement's computed names with string literals. Return None if there is nothing to replace."""
         if is_usual(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
             return None
         lexemes = significant(sql)
         head = head_of(lexemes)
         if head.kind in ("MACRO", "FUNCTION"):
-            return None  # They come with each call.
+            return None  # A macro's names are only known at each call.
         self._prepare()
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         return translation_of(sql, list(arguments.computed(self._context, sql, lexemes, found)))
 
     def renew_prepared(self, sql: str) -> None:
-        """Before an EXECUTE: have its statement mean what its names mean now. Raises errors.Error."""
+        """Resolve a prepared statement's names again before an EXECUTE. Raises errors.Error."""
         if (known := executed_by(self._context, sql)) is not None:
             written = known.written or known.sql
             resolved = self.resolved(written)
@@ -144,7 +144,7 @@ class Resolver:
             self._context.prepared[known.name.lower()] = replace(known, sql=text, written=written)
 
     def note_prepared(self, sql: str) -> None:
-        """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""
+        """Record the original text of a PREPARE that ran in rewritten form. Ignore other statements."""
         statement = Statement(sql)
         if statement.verb != "PREPARE" or statement.kind is not StatementKind.PREPARED:
             return
@@ -173,17 +173,18 @@ class Resolver:
         edits += list(_without_strings(lexemes, head, found, edits))
         if not only_names and not _is_kept_as_text(lexemes, head):
             edits += setting_functions.answers(lexemes, path, values)
-        if self._context.dialect is Dialect.DUCKDB:  # The other one calls columns by the last parts of names.
+        # PostgreSQL names a column after the last part of a name, which does not change.
+        if self._context.dialect is Dialect.DUCKDB:
             edits += list(self._names_of_columns(sql, found.items, edits))
         case = values.get("preserve_identifier_case")
         return edits if case is None else [*_in_case(lexemes, case.text, edits), *edits]
 
     def _shows_table(self, lexemes: list[Lexeme]) -> bool:
-        """Whether it is the SHOW of a list that gives way to a table or view of its name, and there is one."""
+        """Return whether this is a SHOW command whose keyword is shadowed by an existing table or view."""
         words = [lexeme.upper for lexeme in lexemes[:4] if lexeme.text != ";"]
         if len(words) != 2 or words[0] != "SHOW" or words[1] not in UNRESERVED_LISTS:
             return False
-        # First by what this node knows: the lists are wanted, too, when no primary answers.
+        # Check the local catalog first, because these commands must also work without a primary.
         name, catalog = words[1].lower(), self._context.gateway.catalog
         if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries}:
             return False
@@ -208,7 +209,7 @@ class Resolver:
     def _names_of_columns(
         self, sql: str, items: Sequence[tuple[int, int]], edits: Sequence[Edit]
     ) -> Iterator[Edit]:
-        """Aliases for the columns that DuckDB would call by a text that has changed."""
+        """Yield aliases for the columns that DuckDB would otherwise name after rewritten text."""
         for start, end in items if edits else ():
             if any(start <= edit.start < end for edit in edits) and (alias := self._alias(sql[start:end])):
                 yield Edit(end, end, alias, closes=True)
@@ -224,7 +225,7 @@ class Resolver:
 def _without_strings(
     lexemes: list[Lexeme], head: Head, found: References, edits: Sequence[Edit]
 ) -> Iterator[Edit]:
-    """The table that a statement defines or changes by a name, where it is written as a string."""
+    """Yield an edit that turns a statement's target table from a string literal into an identifier."""
     at = start_of_target(lexemes)
     start = lexemes[at].start if 0 < at < len(lexemes) and lexemes[at].kind is Kind.STRING else None
     for one in (*head.used, *found.names, *filter(None, [head.made])):
@@ -233,19 +234,19 @@ def _without_strings(
 
 
 def _is_ours(lexemes: list[Lexeme]) -> bool:
-    """Whether a SHOW is one of duckraft's lists, whatever tables are called."""
+    """Return whether a SHOW is a duckraft command, regardless of table names."""
     return Statement(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
 
 
 def _is_kept_as_text(lexemes: list[Lexeme], head: Head) -> bool:
-    """Whether what a statement calls is called later, by whoever uses what it defines."""
+    """Return whether a statement stores expressions that are evaluated later, when its object is used."""
     if head.kind != "TABLE":
         return head.kind in _KEPT_AS_TEXT
     return any(lexeme.upper in ("DEFAULT", "CHECK", "GENERATED") for lexeme in lexemes)
 
 
 def _name_of_column(connection: duck.Connection, item: str) -> str | None:
-    """What DuckDB calls a column of a SELECT; None if it has an alias, or stands for several."""
+    """Return DuckDB's name for a select item, or None if it has an alias or expands to several columns."""
     query = f"SELECT {'DISTINCT ' if _DISTINCT_ON.match(item) else ''}{item}"
     tree = duck.syntax_tree(connection, query)
     if tree["error"]:
@@ -260,7 +261,7 @@ def _name_of_column(connection: duck.Connection, item: str) -> str | None:
 
 
 def _in_case(lexemes: list[Lexeme], case: str, edits: Sequence[Edit]) -> Iterator[Edit]:
-    """What `preserve_identifier_case` makes of the words that stay."""
+    """Yield the edits that apply `preserve_identifier_case` to the words that no other edit replaces."""
     for lexeme in lexemes if case != "preserve_case" else ():
         text = folded(lexeme.text) if case == "lowercase" else lexeme.text.encode().upper().decode()
         is_replaced = any(edit.start <= lexeme.start < edit.end for edit in edits)

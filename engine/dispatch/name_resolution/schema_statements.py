@@ -1,4 +1,4 @@
-"""Statements about the current database or its schemas as a whole, such as SHOW TABLES, under a search path."""
+"""This module applies the search path to statements about a whole database or schema, such as SHOW TABLES."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _PLACE = "system.main.lower(database_name || '.' || schema_name)"
 
 
 def listing(lexemes: list[Lexeme], path: SearchPath, known: Known) -> Edit | None:
-    """What stands for a statement about the current database or its schemas, such as SHOW TABLES; None for others."""
+    """Return the edit that makes a statement such as SHOW TABLES honor the search path, or None for others."""
     words = [lexeme.upper or lexeme.text for lexeme in lexemes[:6] if lexeme.text != ";"]
     database = path.current.database or HOME
     start, end = lexemes[0].start, lexemes[len(words) - 1].end
@@ -43,6 +43,6 @@ def listing(lexemes: list[Lexeme], path: SearchPath, known: Known) -> Edit | Non
 
 
 def searched_sql(path: SearchPath, *more: str) -> str:
-    """A list in parentheses of the places that are searched, as `_PLACE` gives them."""
+    """Return a parenthesized SQL list of the searched schemas, in the format of `_PLACE`."""
     places = [f"{place.database or HOME}.{place.schema}".lower() for place in path.searched]
     return f"({', '.join(map(quote_string, ['temp.main', *places, *more]))})"

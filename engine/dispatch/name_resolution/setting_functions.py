@@ -1,6 +1,6 @@
-"""Where a statement asks for what the session keeps in DuckDB's place: its search path, and some settings.
+"""This module inlines calls that read the search path, or settings that the session emulates for DuckDB.
 
-Leaves to others: views, macros and defaults, which would have to ask whoever uses them.
+Calls in views, macros and defaults are not handled, since they would depend on the session that uses them.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _BARE = frozenset({"CURRENT_SCHEMA", "CURRENT_CATALOG"})
 
 
 def answers(lexemes: list[Lexeme], path: SearchPath, kept: Mapping[str, Value]) -> Iterator[Edit]:
-    """What stands for each call of `current_schema()`, `current_setting('search_path')` and their like."""
+    """Yield edits that replace `current_schema()`, `current_setting('search_path')` and similar calls."""
     for index, lexeme in enumerate(lexemes):
         word = lexeme.upper
         if not word.startswith(("CURRENT_", "IN_SEARCH_PATH")):

@@ -1,6 +1,6 @@
-"""What the first words of a definition, a GRANT or an admin command name, where no clause of a query tells.
+"""This module finds the objects named at the start of DDL, GRANT and admin statements, outside any query clause.
 
-Leaves to others: the rest of the statement (`parser/references.py`).
+`parser/references.py` handles the rest of the statement.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ _PRAGMAS = frozenset({"TABLE_INFO", "STORAGE_INFO", "SHOW"})
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """rest: the index of the lexeme from which on the statement is read as any other. used: what must be there.
+    """A `Head` describes the objects that the start of a statement names.
 
-    made: what it makes, unless that is temporary. kind: the word for what a definition is about.
+    Ordinary parsing resumes at lexeme index `rest`. The objects in `used` must exist. `made` is the object being
+    created, unless it is temporary. `kind` is the object keyword of a DDL statement.
     """
 
     rest: int = 0
@@ -43,12 +44,12 @@ class Head:
 
     @property
     def has_columns(self) -> bool:
-        """Whether a parenthesis at `rest` has names with types."""
+        """Return whether a parenthesis at `rest` lists names with types."""
         return self.kind in ("TABLE", "MACRO", "FUNCTION")
 
 
 def head_of(lexemes: list[Lexeme]) -> Head:
-    """That of a statement."""
+    """Parse the head of a statement."""
     words = [lexeme.upper for lexeme in lexemes]
     first, second = [*words[:2], "", ""][:2]
     if first == "EXPLAIN":
@@ -70,7 +71,7 @@ def head_of(lexemes: list[Lexeme]) -> Head:
     if words[:2] == ["CHECK", "TABLE"]:
         return Head(len(words), _listed(lexemes, 2, Sort.RELATION)[0])
     if words[:2] == ["RESTORE", "TABLE"] or words[:3] == ["SHOW", "COMMITS", "OF"]:
-        # The table may be gone, so it is meant in the schema where it would be made.
+        # The table may have been dropped, so resolve it in the schema where it would be created.
         named = _listed(lexemes, 2 + (first == "SHOW"), Sort.RELATION)[0]
         return Head(len(words), made=next(iter(named), None), kind="TABLE")
     if first in ("PRAGMA", "CALL") and second in _PRAGMAS and len(lexemes) > 3:
@@ -85,9 +86,9 @@ def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
     at = start_of_target(lexemes)
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:
-        return Head(len(words))  # Of roles, alerts, secrets.
+        return Head(len(words))  # The DDL is about a role, an alert or a secret.
     if "MATERIALIZED" in words[1:at] and words[1] != "INCREMENTAL":
-        kind = "TABLE"  # Its query does not look in its own schema first, as a view's does.
+        kind = "TABLE"  # Unlike a view's query, its query does not search its own schema first.
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
         at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)
@@ -104,14 +105,14 @@ def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
 
 
 def _of_column(column: Reference) -> Reference:
-    """The table in the name of a column. Its span is that of the whole name."""
+    """Return the table part of a qualified column name, with the span of the whole name."""
     return (
         column if len(column.name) == 1 else replace(column, name=column.name[:-1], behind=column.name[-1:])
     )
 
 
 def _listed(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[list[Reference], int]:
-    """The names with commas between them that begin at `index`, and the index behind them."""
+    """Return the comma-separated names that begin at `index`, and the index after them."""
     names: list[Reference] = []
     while (found := reference_at(lexemes, index, sort)) is not None:
         reference, index = found

@@ -1,4 +1,4 @@
-"""DML: the choice of execution path, bulk loading, and writes that are computed at the gateway.
+"""This package executes DML: it chooses an execution path, loads in bulk, and computes writes at the gateway.
 
 - `changes.py` opens the transaction, locks what `targets.py` reports, and continues in `dml.py`.
 - `point` runs statements by primary key on a write set, without DuckDB. Everything else is a DuckDB transaction.

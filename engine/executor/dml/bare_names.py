@@ -1,8 +1,7 @@
-"""Bare names in the clauses of a MERGE for rows without a partner: they mean the columns of the one side that there is.
+"""This module qualifies bare column names in a MERGE's NOT MATCHED clauses, where only one side is in scope.
 
-At the gateway the expressions of all clauses stand in one query, beside both sides, where a name that both have would
-be ambiguous. DuckDB's parser tells where such names are.
-Leaves to others: names inside subqueries, which these may explain themselves (`name_capture.py`).
+At the gateway all clauses are evaluated in one query over both sides, so a name that both have would be ambiguous.
+DuckDB's parser locates these names. Names in subqueries may resolve locally, and are left to `name_capture.py`.
 """
 
 from __future__ import annotations
@@ -18,15 +17,15 @@ from ...types import quote_identifier
 from .volatility import is_value_word
 
 SOURCE_ROW = "duckraft source row"
-"""A struct with the columns of a source that is a join, and so has no name to put in front of them."""
+"""This struct holds the columns of a source that is a join, and so has no name to qualify them with."""
 
 
 def qualifiers(
     connection: duck.Connection, parts: ChangeParts, alias: str, columns: Sequence[str]
 ) -> dict[int, str]:
-    """What must stand in front of names: by their offsets in the statement, the relation that they belong to.
+    """Return the qualifier to insert before each ambiguous name, by the name's offset in the statement.
 
-    alias: of the target. columns: the names of its columns; others are not ambiguous.
+    `alias` and `columns` are those of the target. Other names cannot be ambiguous.
     """
     source = None if parts.source is None else relation_name(parts.source.text)
     relations = {Match.BY_TARGET: source or SOURCE_ROW, Match.BY_SOURCE: alias}
@@ -48,7 +47,7 @@ def qualifiers(
 
 
 def with_qualifiers(piece: Piece, qualifiers: Mapping[int, str]) -> list[Piece]:
-    """The piece with what must stand in front of its names."""
+    """Return a piece of SQL with the qualifiers inserted before its names."""
     start = piece.offset
     if start is None:
         return [piece]
@@ -62,7 +61,7 @@ def with_qualifiers(piece: Piece, qualifiers: Mapping[int, str]) -> list[Piece]:
 
 
 def _column_names(connection: duck.Connection, pieces: Sequence[Piece]) -> Iterator[tuple[int, list[str]]]:
-    """The names of columns in some expressions, outside of subqueries: their offsets and their parts."""
+    """Yield the offset and name parts of each column reference in the expressions, outside subqueries."""
     if not pieces:
         return
     texts = [f"({piece.text}\n), ".encode() for piece in pieces]
@@ -78,7 +77,7 @@ def _column_names(connection: duck.Connection, pieces: Sequence[Piece]) -> Itera
 
 
 def _references(node: Any, hidden: frozenset[str]) -> Iterator[tuple[int, list[str]]]:
-    """(place in bytes, parts) of each column's name in a part of DuckDB's tree. hidden: parameters of lambdas."""
+    """Yield (byte offset, name parts) for each column in a DuckDB syntax tree, except `hidden` lambda parameters."""
     if isinstance(node, list):
         for one in node:
             yield from _references(one, hidden)

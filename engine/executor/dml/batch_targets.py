@@ -1,4 +1,4 @@
-"""Which loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
+"""This module decides which loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from .write_target import WriteTarget
 
 _NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
 _HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{HANDED_IN}"\)$)')
-"""A coordinator's rows for a group begin so."""
+"""This matches the start of the query through which a coordinator sends rows to a group."""
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
 
@@ -52,7 +52,7 @@ def as_batch(
 
 
 def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:
-    """Return the keys of the tables from which a load may take its rows; None if unknown, or if it is no load."""
+    """Return the keys of the tables that a load may read, or None if unknown or if it is not a load."""
     if statement.kind is StatementKind.COPY_FROM:
         return set()
     parts = statement.insert
@@ -60,10 +60,11 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
         return None
     catalog = context.gateway.placed
     text = f"{_HANDED_IN.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
-    if not context.gateway.calls_macro(text):  # Columns and strings before that may have a table's name.
+    # Columns and strings before the first FROM or similar keyword may look like table names.
+    if not context.gateway.calls_macro(text):
         text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
     says = sayer(text, catalog)
-    if any(map(says, context.temporaries)):  # One may be a view.
+    if any(map(says, context.temporaries)):  # A temporary object may be a view.
         return None
     return {key for key in catalog.tables if says(key[1])}
 

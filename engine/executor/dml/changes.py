@@ -1,4 +1,4 @@
-"""DML statements, each in the session's transaction or in one of its own."""
+"""This module runs a DML statement in the session's transaction, or in an implicit one."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 _RUN_NOTHING = frozenset(
     {StatementKind.PREPARED, StatementKind.CREATE_DEFINITION, StatementKind.MATERIALIZED}
 )
-"""Kinds that only keep the statement which they have in them."""
+"""These kinds of statement only store the statement that they contain."""
 
 
 def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
-    from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
+    """Run an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM, and the triggers that it fires."""
+    from .drawn_values import keys_drawn  # Imported lazily, like the following: they need the planner.
     from .events import has_steps
     from .point.execution import accept
     from .shapes import WriteShapes
@@ -55,14 +55,14 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
             return result
         if transaction.implicit:
-            transaction.is_counted = False  # Another one takes its place.
+            transaction.is_counted = False  # Another transaction replaces this one.
     from .triggers import fire
 
     return fire(context, statement, parameters, step)
 
 
 def has_changes_within(context: Context, statement: Statement) -> bool:
-    """Whether a statement has changes in a WITH that DuckDB cannot make itself: it changes a table of the catalog."""
+    """Return whether a statement has DML in a WITH clause and writes a catalog table, so DuckDB cannot run it."""
     if not statement.nested_writes or statement.kind in _RUN_NOTHING:
         return False
     names = [
@@ -77,7 +77,7 @@ def change_within(
     parameters: Parameters,
     run: Callable[[Statement, Parameters], Result],
 ) -> Result:
-    """Run a statement that `has_changes_within`. run: runs what is left of it without them."""
+    """Run a statement that has DML in a WITH clause. `run` executes what remains without that DML."""
     from .triggers import run_within
 
     return run_within(context, statement, parameters, step, run)
@@ -103,7 +103,7 @@ def step(
     wants: WantsExact | None = None,
     old_rows: str = "",
 ) -> Result:
-    """Run one of several changes of a statement, as `steps.Step` says."""
+    """Run one of the writes that make up a statement; see `steps.Step`."""
     from .drawn_values import keys_drawn
 
     fill_system_tables(context.gateway, statement.text)
@@ -120,9 +120,9 @@ def _run(
     *,
     may_batch: bool = False,
 ) -> Result:
-    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing.
+    """Run a write without firing triggers. The open transaction already protects its tables from DDL.
 
-    may_batch: whether it is a whole statement, so that its rows may stay in the write sets.
+    `may_batch` says that it is a top-level statement, so its rows may stay in the write sets.
     """
     from ...gateway.participants.lookup import participant_of
     from . import dml
@@ -180,7 +180,7 @@ def _run(
 
 
 def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
-    """For what `is_returned_here` cannot take. is_listed: whether the table is one of the catalog."""
+    """Reject sequence calls in a RETURNING that `is_returned_here` cannot handle. `is_listed` marks a catalog table."""
     from .events import drawing
 
     texts = drawing(context, statement.returning or "")
@@ -192,19 +192,19 @@ def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_lis
 
 
 def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
-    """The local targets and the distributed ones: a TRUNCATE may have both."""
+    """Split the targets into local and distributed ones. A TRUNCATE may have both."""
     kinds = sorted({one.table.is_distributed for one in targets})
     return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
 
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
-    """Keep what a change reads besides the rows that it writes as it is, to the end of the transaction."""
+    """Lock what a write reads, besides the rows that it writes, until the end of the transaction."""
     from ...gateway.connections.reach import reached
 
     if guards := context.connections.row_guards:
         sql = " ".join([sql, *(one.text for one in guards.values())])
     elif targets and all(target.keys is not None for target in targets):
-        return  # Such a change reads nothing else.
+        return  # A write with known keys reads nothing else.
     catalog = context.gateway.catalog
     context.connections.transactions.lock_read(
         (table, shard) for table in reached(sql, catalog, catalog.ready_tables()) for shard in table.homes

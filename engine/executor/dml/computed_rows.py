@@ -1,11 +1,11 @@
-"""Changes that no shard can make alone: computed at the gateway as one query, then carried to the shards row by row.
+"""This module handles writes that no shard can evaluate alone, by computing their rows in one gateway query.
 
-The query reads the target with each row's shard and DuckDB's number for it, joins what the statement joins, and gives
-for every row to change its identity, the step that changes it and the new values, in the user's own text. All the rest
-of the statement reads the gateway's views, and so the rows as they were before it.
-Promises: DuckDB judges the user's own statement first, on an empty stand-in of the target, so that it refuses what it
-would refuse and its messages have its positions.
-Leaves to others: bringing the rows to the shards (`staged_change.py`), MERGE's steps (`merge.py`).
+The query reads the target with each row's shard and rowid, and performs the statement's joins. For every affected row
+it returns the identity, the step that applies, and the new values, computed from the user's own expressions. The rest
+of the statement reads the gateway's views, and so sees the rows as they were before it.
+
+DuckDB first validates the original statement against an empty stand-in for the target, so errors and their positions
+are DuckDB's own. `staged_change.py` applies the rows to the shards, and `merge.py` builds the steps of a MERGE.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ _TWICE = (
 
 @dataclass(frozen=True, slots=True)
 class Assigned:
-    """The new value of a column: the pieces of its expression."""
+    """An `Assigned` pairs a column with the SQL pieces of its new value."""
 
     column: str
     value: tuple[Piece, ...]
@@ -62,7 +62,7 @@ class Assigned:
 
 @dataclass(frozen=True, slots=True)
 class Computed:
-    """A step, and for an UPDATE or INSERT the values of its columns, in their order."""
+    """A `Computed` is a step together with its column values, in order, if it is an UPDATE or INSERT."""
 
     step: Step
     values: tuple[Assigned, ...] = ()
@@ -70,11 +70,11 @@ class Computed:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The table that a change is about, as its statement sees it.
+    """A `Target` is the table that a statement writes, as that statement sees it.
 
-    shards: those whose rows it can change. identity: of its rows. text: the statement's, with its parameters numbered.
-    qualifiers: what must stand in front of bare names, by their offsets in the text. keeps_old: whether its rows are
-    staged with all their old values.
+    `shards` are the shards that it may modify, and `identity` identifies their rows. `text` is the statement with
+    numbered parameters. `qualifiers` are inserted before bare names, by offset in `text`. `keeps_old` stages all old
+    values of each row.
     """
 
     table: Table
@@ -96,24 +96,24 @@ class Target:
 
     @property
     def columns(self) -> tuple[Insertable, ...]:
-        """The columns that can be inserted into."""
+        """Return the insertable columns."""
         return self.described.insertable
 
     @property
     def text_beside(self) -> str:
-        """The statement's text without the name of the table that it changes."""
+        """Return the statement's text without the target's name, followed by any policy conditions."""
         conditions = "" if self.policies is None else f"\n{self.policies.guard.text}"
         return f"{self.text[: self.parts.target_start]} {self.text[self.parts.target_end :]}{conditions}"
 
     def own(self, piece: Piece) -> list[Piece]:
-        """The user's piece, in which the target goes by its alias alone, and bare names by what they mean."""
+        """Rewrite the user's SQL so that it names the target only by its alias, and has no ambiguous bare names."""
         pieces = with_qualifiers(piece, self.qualifiers) if self.qualifiers else [piece]
         if self.parts.alias is not None:
             return pieces
         return [part for one in pieces for part in unqualified(one, self.table.schema, self.table.name)]
 
     def assigned(self, column: str, value: Piece | None) -> Assigned:
-        """The value that an assignment gives, the user's or the default. DuckDB has passed the column."""
+        """Return an assignment of `value`, or of the default if it is None. DuckDB has validated the column."""
         known = next(one for one in self.columns if one.column.name.lower() == column.lower())
         if value is not None:
             return Assigned(known.column.name, tuple(self.own(value)))
@@ -129,12 +129,12 @@ def target_of(
     shards: Sequence[int],
     parameters: Parameters,
 ) -> Target:
-    """The target of a statement in which DuckDB finds nothing wrong. Raises errors.Error.
+    """Validate a statement with DuckDB and return its target.
 
-    NotSupportedError if its rows cannot be numbered.
+    Raises errors.Error, in particular NotSupportedError if its rows cannot be identified by rowid.
     """
     described = described_columns(gateway, table)
-    # Conditions that no shard can meet are still judged, by one that then finds no row.
+    # If no shard can match, the statement is still evaluated on one, which finds no rows.
     identity = identity_of(gateway, table, [one.column for one in described.insertable])
     identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
@@ -161,7 +161,7 @@ def target_of(
 
 
 def _judge(connections: SessionConnections, target: Target, parameters: Parameters) -> None:
-    """Have DuckDB say what is wrong with the user's statement, if anything is. Raises errors.Error."""
+    """Validate the user's statement against a stand-in table in DuckDB. Raises errors.Error."""
     parts = target.parts
     text = target.text
     alias = f" AS {quote_identifier(target.alias)}" if parts.alias is None else ""
@@ -180,9 +180,9 @@ def _judge(connections: SessionConnections, target: Target, parameters: Paramete
 def change_rows(
     connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
 ) -> Result:
-    """Run an UPDATE or DELETE. Raises errors.Error; then no shard has changed.
+    """Run an UPDATE or DELETE. Raises errors.Error, in which case no shard has changed.
 
-    old_rows: a table of the gateway's connection that gets the rows which change, as they were.
+    `old_rows` names a table on the gateway connection that receives the old versions of the affected rows.
     """
     (clause,) = target.parts.clauses
     values: tuple[Assigned, ...] = ()
@@ -220,7 +220,7 @@ def carry(
     stage: str,
     parameters: Parameters,
 ) -> Result:
-    """Bring what `stage_rows` has written to the shards."""
+    """Apply the rows that `stage_rows` has staged to the shards."""
     more = _keep_one_of_each(connections.gateway, target, computed, stage)
     if more:
         connections.notices.append(
@@ -264,9 +264,10 @@ def stage_rows(
     stage: str,
     parameters: Parameters,
 ) -> None:
-    """Write the rows of a query into the table `stage`, with the shard where each belongs afterwards.
+    """Write the rows of a query into the table `stage`, each with its destination shard.
 
-    rows: gives SHARD, ROW, STEP and the columns of `value_column` and `old_values`; rows without a step are left out.
+    The query `rows` returns SHARD, ROW, STEP and the columns of `value_column` and `old_values`. Rows without a step
+    are dropped.
     """
     place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
     pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
@@ -277,7 +278,7 @@ def stage_rows(
 
 
 def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
-    """A step with its values. An INSERT gets the defaults of what it leaves out, once for all shards."""
+    """Build a step with its values. An INSERT gets the defaults of omitted columns, evaluated once for all shards."""
     given = {value.column for value in values}
     if action is Action.INSERT:
         values = [
@@ -295,13 +296,13 @@ def step_of(target: Target, number: int, action: Action, values: Sequence[Assign
 
 
 def row_columns(target: Target, step: str) -> str:
-    """The columns of a query of rows that say which row, and which step changes it. step: SQL of its number."""
+    """Return the select items that identify a row and its step. `step` is the SQL for the step number."""
     alias = quote_identifier(target.alias)
     return f"{alias}.{SHARD}, {alias}.{ROW}, {step} AS {STEP}"
 
 
 def value_column(target: Target, number: int, value: Assigned, step: Sequence[Piece] = ()) -> list[Piece]:
-    """One more column, with a new value. step: which one a row has; the value is not computed for rows of others."""
+    """Return the select item for a new value. If `step` is given, it is computed only for rows of step `number`."""
     kind = column_of(target.table, value.column).type
     before = [Piece("CASE ", None), *step, Piece(f" WHEN {number} THEN ", None)] if step else []
     after = " END" if step else ""
@@ -315,9 +316,9 @@ def value_column(target: Target, number: int, value: Assigned, step: Sequence[Pi
 
 
 def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool = False) -> list[Piece]:
-    """The columns with the row as it was: what says which row it is, and all of it if a step may take it elsewhere.
+    """Return the select items for a row's old values: its identity, or all values if a step may move it.
 
-    is_whole: all of it anyway, with what is generated.
+    `is_whole` always selects all columns, including generated ones.
     """
     moves = any(one.step.moves for one in computed)
     names = tuple(one.column.name for one in target.columns) if moves else target.identity.names
@@ -332,14 +333,14 @@ def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool =
 
 
 def _key_columns(table: Table, step: Step) -> list[str]:
-    """The staged columns that hold the shard key of a row after `step`."""
+    """Return the staged columns that hold a row's shard key after `step`."""
     return [
         value_name(step.number, name) if name in step.columns else old_name(name) for name in table.shard_key
     ]
 
 
 def _place(target: Target, computed: Sequence[Computed]) -> str:
-    """SQL for the shard where a row belongs after its step."""
+    """Return the SQL that computes a row's shard after its step."""
     table, cases = target.table, []
     for one in computed:
         step = one.step
@@ -359,7 +360,7 @@ def _place(target: Target, computed: Sequence[Computed]) -> str:
 def _not_placed(
     connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
 ) -> NoShardError:
-    """The error for a row that has no shard after its step."""
+    """Return the error for a row that belongs to no shard after its step."""
     steps = {one.step.number: one.step for one in computed}
     lost = f"FROM {stage} WHERE {PLACE} IS NULL"
     step = steps[duck.rows(connection, f"SELECT {STEP} {lost} LIMIT 1")[0][0]]
@@ -371,10 +372,10 @@ def _not_placed(
 def _keep_one_of_each(
     connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
 ) -> int:
-    """A row that an UPDATE finds several times is changed by the last that it finds; a MERGE must not find one.
+    """Keep only the last match of a row that an UPDATE matches several times, and reject such a MERGE.
 
-    Returns how many others were found, which DuckDB counts, too. A MERGE is refused as in PostgreSQL and by the SQL
-    standard; DuckDB 2.0.1 takes any of the matches.
+    Return the number of dropped matches, which DuckDB includes in its row count. Rejecting the MERGE follows PostgreSQL
+    and the SQL standard; DuckDB 2.0.1 picks any match.
     """
     if target.parts.source is None or not any(one.step.action is not Action.INSERT for one in computed):
         return 0
@@ -393,7 +394,7 @@ def _changes(computed: Sequence[Computed]) -> str:
 
 
 def _check_no_row_numbers(target: Target) -> None:
-    """Refuse what would see the row numbers of a shard, or the columns that we put beside the user's."""
+    """Reject a statement that would see a shard's rowids, or the internal columns added to the target."""
     names = [column.name for column in target.table.columns]
     if any(name.lower() == "rowid" for name in names):
         raise NotSupportedError(
@@ -419,7 +420,7 @@ def _check_no_row_numbers(target: Target) -> None:
 
 
 def _expressions(parts: ChangeParts) -> Iterable[Piece]:
-    """The user's expressions that are computed at the gateway beside the target."""
+    """Return the user's expressions that the gateway evaluates with the target in scope."""
     found = [parts.condition]
     for clause in parts.clauses:
         found += [clause.condition, clause.message, *clause.values]

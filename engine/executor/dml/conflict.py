@@ -1,10 +1,10 @@
-"""INSERT … ON CONFLICT DO UPDATE that the shards cannot do alone.
+"""This module runs an INSERT … ON CONFLICT DO UPDATE that the shards cannot evaluate alone.
 
-If it sets the shard key, a row in conflict may have to move to another shard. If it could give something else when it
-runs again, as with `random()`, the gateway works out the values.
+If it sets the shard key, a conflicting row may have to move to another shard. If it is not deterministic, as with
+`random()`, the gateway computes the values.
 
-Promises: what DuckDB does: of several new rows with one key the first counts, bare names mean the target's columns.
-Leaves to others: every other ON CONFLICT, which each shard resolves for its own rows (`insert.py`).
+As in DuckDB, the first of several new rows with the same key wins, and bare names refer to the target's columns. Each
+shard resolves all other ON CONFLICT clauses for its own rows (`insert.py`).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from .returning_order import in_order, without_mark
 
 
 def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
-    """The ON CONFLICT DO UPDATE of an INSERT, if it sets the shard key."""
+    """Return an INSERT's ON CONFLICT DO UPDATE if it sets the shard key, and otherwise None."""
     conflict = parse_conflict(parts.tail)
     key = {name.lower() for name in table.shard_key}
     if conflict is None or not any(column.lower() in key for column in conflict.columns):
@@ -48,9 +48,9 @@ def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
 def computed_conflict(
     gateway: Gateway, table: Table, parts: InsertParts, *, is_needed: bool = False
 ) -> ConflictUpdate | None:
-    """The ON CONFLICT DO UPDATE of an INSERT, if the gateway must compute what it does. Raises NotSupportedError.
+    """Return an INSERT's ON CONFLICT DO UPDATE if the gateway must evaluate it, and otherwise None.
 
-    is_needed: it must for a reason of the caller's.
+    `is_needed` forces evaluation at the gateway. Raises NotSupportedError.
     """
     clause = parts.on_conflict
     if "DEFAULT" in keywords(clause):
@@ -67,9 +67,9 @@ def computed_conflict(
 
 
 def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unsteady: Set[str]) -> InsertParts:
-    """INSERT OR REPLACE as the ON CONFLICT that it means, if it leaves out columns with these unsteady defaults.
+    """Rewrite INSERT OR REPLACE as ON CONFLICT if it omits a column in `unsteady`, whose default is volatile.
 
-    Their values come with the rows then, and must not take the place of what is there.
+    Such defaults are sent with the rows, and must not overwrite existing values.
     """
     if parts.verb != "INSERT OR REPLACE INTO" or parts.columns is None:
         return parts
@@ -80,17 +80,16 @@ def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unstea
 
 
 def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
-    """INSERT OR REPLACE as the ON CONFLICT that it means. columns: the table's. key: those of its one unique key."""
+    """Rewrite INSERT OR REPLACE as ON CONFLICT, given the table's `columns` and its only unique `key`."""
     sets = replacing(parts.columns or [one.column.name for one in columns], key)
     action = f"UPDATE SET {sets}" if sets else "NOTHING"
     return replace(parts, verb="INSERT INTO", tail=f"ON CONFLICT DO {action} {parts.tail}")
 
 
 def told_by(gateway: Gateway, table: Table, parts: InsertParts, given: Sequence[str]) -> tuple[str, ...]:
-    """The columns that tell which row of the input one of RETURNING is, where DuckDB looks for conflicts.
+    """Return the columns that match an upsert's RETURNING rows to its input rows.
 
-    given: those that the rows come with. What was inserted has them as they were; of a row that was updated, only the
-    columns of the conflict are known.
+    An inserted row keeps all `given` input columns. Of an updated row, only the conflict columns are known.
     """
     if not (parts.returning and parts.resolves):
         return ()
@@ -110,9 +109,10 @@ def run_conflict(
     parameters: Parameters,
     kept: Key | None = None,
 ) -> Result:
-    """Insert or update. Raises errors.Error.
+    """Run an upsert as a MERGE at the gateway. Raises errors.Error.
 
-    rows: a temporary table with the rows to insert, whole. kept: the key of the conflict, if duckraft keeps it.
+    `rows` names a temporary table with the complete rows to insert. `kept` is the conflict key, if duckraft enforces
+    it.
     """
     target = kept or key_of(gateway, table, conflict.target or unique_columns(gateway, table))
     mark = f"system.main.hash({', '.join(target.parts)})"
@@ -138,9 +138,9 @@ def run_conflict(
 def check_repeated(
     connections: SessionConnections, gateway: Gateway, table: Table, parts: InsertParts, rows: str
 ) -> None:
-    """Find rows that would update the same one. rows: a relation with those to insert, whole.
+    """Report input rows that would update the same row. `rows` is a relation with the complete input rows.
 
-    The first counts, which the user is told; in PostgreSQL's dialect that is a DataError (21000).
+    The first one wins, with a notice. In PostgreSQL's dialect this is a DataError (21000).
     """
     columns = conflict_columns(gateway, table, parts)
     if columns:
@@ -148,7 +148,7 @@ def check_repeated(
 
 
 def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tuple[str, ...]:
-    """The columns in which rows are in conflict; none if they are neither named nor certain, which DuckDB refuses."""
+    """Return the conflict target's columns, or none if it is implicit and ambiguous, which DuckDB rejects."""
     conflict = parse_conflict(parts.tail)
     if conflict is not None and conflict.target is not None:
         return conflict.target
@@ -157,7 +157,7 @@ def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tupl
 
 
 def unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
-    """The columns of the table's one unique constraint. Raises ProgrammingError if it has none or several."""
+    """Return the columns of a table's only unique constraint. Raises ProgrammingError if it has none or several."""
     found = _unique_constraints(gateway, table)
     if len(found) != 1:
         raise ProgrammingError(
@@ -169,5 +169,5 @@ def unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
 
 
 def _unique_constraints(gateway: Gateway, table: Table) -> list[tuple[str, ...]]:
-    """The columns of each unique constraint."""
+    """Return the columns of each unique constraint."""
     return [key.columns for key in keys_on_shards(gateway, table) if key.kind is not KeyKind.INDEX]

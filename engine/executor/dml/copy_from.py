@@ -1,4 +1,4 @@
-"""COPY … FROM a file: its rows are routed to the shards as they stream, in one pass over the file."""
+"""This module runs COPY … FROM, streaming a file's rows to their shards in a single pass."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ _STAND_IN = "__duckraft_copied"
 _FORMATS_BY_ENDING = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
 _CSV_NAMES = {"delimiter": "delim", "null": "nullstr"}
 _CSV_LISTS = frozenset({"force_not_null"})
-"""Options whose value is a list of columns, written as one name or in parentheses."""
+"""These options take a list of columns, written as one name or in parentheses."""
 
 
 @dataclass(frozen=True, slots=True)
 class CopiedFile:
-    """What a COPY … FROM reads. query: gives its rows. options: by name, with their SQL."""
+    """A `CopiedFile` is the input of a COPY … FROM. `query` reads its rows, and `options` maps names to SQL."""
 
     file: str
     kind: str
@@ -46,7 +46,10 @@ class CopiedFile:
 def copied_file(
     gateway: Gateway, connection: duck.Connection, text: str, parameters: Parameters
 ) -> CopiedFile | None:
-    """That of a COPY … FROM with numbered parameters, if it is one. connection: the session's. Raises errors.Error."""
+    """Describe the input of a COPY … FROM with numbered parameters, or return None for other SQL.
+
+    `connection` is the session's. Raises errors.Error.
+    """
     parts = parse_copy(text)
     if parts is None:
         return None
@@ -57,7 +60,7 @@ def copied_file(
 
 
 def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyParts) -> Sequence[Column]:
-    """The columns that a file fills, of a table of the catalog or one that DuckDB alone knows. Raises errors.Error."""
+    """Return the columns that a file fills, in a catalog table or one that only DuckDB knows. Raises errors.Error."""
     table = gateway.find_placed(parts.name)
     if table is not None:
         given, count = _columns(table, described_columns(gateway, table).insertable, parts)
@@ -74,7 +77,7 @@ def run_copy(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    """Run a COPY … FROM. Raises errors.Error; then no shard has changed."""
+    """Run a COPY … FROM. Raises errors.Error, in which case no shard has changed."""
     sql = statement.text
     numbered = statement.numbered.text
     parts = statement.numbered.copy_from
@@ -95,7 +98,7 @@ def run_copy(
 
 @dataclass(frozen=True, slots=True)
 class CopiedRows:
-    """What a COPY … FROM gives its table. query: the rows, with defaults. options: as `telling_rejects` takes them."""
+    """`CopiedRows` has the `query` for the rows to insert, with defaults, and the `options` for `telling_rejects`."""
 
     columns: Sequence[Column]
     query: str
@@ -110,7 +113,7 @@ def copied_rows(
     parts: CopyParts,
     parameters: Parameters,
 ) -> CopiedRows:
-    """Those of a statement with numbered parameters. Raises errors.Error for one that could not run."""
+    """Validate a COPY … FROM with numbered parameters, and describe its rows. Raises errors.Error."""
     given, count = _columns(table, described.insertable, parts)
     file = _file(parts.file, parameters)
     kind = format_of(file, dict(parts.options))
@@ -123,9 +126,9 @@ def copied_rows(
 def as_insert(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, rows: str
 ) -> tuple[str, str] | None:
-    """A COPY … FROM with numbered parameters as the query that reads its file, and an INSERT of the rows of `rows`.
+    """Split a COPY … FROM with numbered parameters into a query that reads its file and an INSERT from `rows`.
 
-    None if it is about no table of the catalog. Raises errors.Error.
+    Return None if the target is not a catalog table. Raises errors.Error.
     """
     text = statement.text
     parts = statement.copy_from
@@ -151,7 +154,7 @@ def _judge(
     parts: CopyParts,
     file: str,
 ) -> None:
-    """Have DuckDB say whether the file has the columns that the statement fills. Raises errors.Error."""
+    """Check with DuckDB that the file has the columns that the statement fills. Raises errors.Error."""
     between = (text[parts.name_end : parts.file_start], parts.name_end)
     behind = parts.file_start + len(parts.file)
     pieces = ((f"COPY temp.{_STAND_IN}", None), between, (file, None), (text[behind:], behind))
@@ -161,15 +164,15 @@ def _judge(
 
 
 def _file(file: str, parameters: Parameters) -> str:
-    """The file as a string literal: its ending, which may tell the format, must be known."""
+    """Return the file name as a string literal, because its extension may determine the format."""
     given = parameters_in(file, parameters)
     return quote_string(str(next(iter(given.values())))) if isinstance(given, Mapping) else file
 
 
 def _columns(table: Table, columns: Sequence[Insertable], parts: CopyParts) -> tuple[list[Column], int]:
-    """The columns of the rows, those that the file fills first, and how many these are.
+    """Return the columns to insert, and how many of the leading ones the file fills.
 
-    The others are those with a default, and what the file leaves out of the shard key.
+    The rest are the omitted columns that have a default or belong to the shard key.
     """
     if parts.columns is None:
         return [one.column for one in columns], len(columns)
@@ -184,7 +187,7 @@ def _columns(table: Table, columns: Sequence[Insertable], parts: CopyParts) -> t
 
 
 def names_in_file(connection: duck.Connection, file: str, options: Mapping[str, str]) -> list[str]:
-    """The columns that a CSV or Parquet file names, which COPY … FROM reads with these options. Raises errors.Error."""
+    """Return the column names in a CSV or Parquet file, read with these COPY options. Raises errors.Error."""
     kind = format_of(file, options)
     given = {name: value for name, value in options.items() if name not in ("format", "header")}
     settings = f"{_settings(given)}, header = true, all_varchar = true" if kind == "csv" else ""
@@ -193,7 +196,7 @@ def names_in_file(connection: duck.Connection, file: str, options: Mapping[str, 
 
 
 def format_of(file: str, options: Mapping[str, str]) -> str:
-    """The format that a statement names, or else that of the file's ending. Raises NotSupportedError."""
+    """Return the format from the options, or else from the file's extension. Raises NotSupportedError."""
     kind = options.get("format", "").strip("'").lower()
     if not kind:
         bare = file.strip("'").lower().removesuffix(".gz").removesuffix(".zst")
@@ -206,7 +209,7 @@ def format_of(file: str, options: Mapping[str, str]) -> str:
 
 
 def _file_query(file: str, kind: str, options: dict[str, str], columns: Sequence[Column]) -> str:
-    """The query that reads a file as COPY would: by position for CSV and Parquet, by name for JSON."""
+    """Return a query that reads a file as COPY would: by position for CSV and Parquet, by name for JSON."""
     options.pop("format", None)
     names = ", ".join(quote_identifier(column.name) for column in columns)
     casts = ", ".join(
@@ -228,7 +231,7 @@ def _file_query(file: str, kind: str, options: dict[str, str], columns: Sequence
 
 
 def _settings(options: Mapping[str, str]) -> str:
-    """Options of COPY as arguments of `read_csv`, each with a comma before it."""
+    """Convert COPY options to arguments of `read_csv`, each preceded by a comma."""
     return "".join(
         f", {_CSV_NAMES.get(name, name)} = {_list(value) if name in _CSV_LISTS else value}"
         for name, value in options.items()
@@ -236,7 +239,7 @@ def _settings(options: Mapping[str, str]) -> str:
 
 
 def _list(value: str) -> str:
-    """The columns that an option of COPY names, as a list of strings."""
+    """Convert the column names in a COPY option to an SQL list of strings."""
     names = [lexeme for lexeme in significant(value) if lexeme.kind in (Kind.WORD, Kind.QUOTED, Kind.STRING)]
     bare = (name.value for name in names)
     return f"[{', '.join(map(quote_string, bare))}]"

@@ -1,9 +1,10 @@
-"""The choice of execution path for INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
+"""This module chooses the execution path for INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
 
-An UPDATE or DELETE that each shard can make by itself runs there as the user's own text. Any other, and every MERGE, is
-computed at the gateway and carried to the shards by row number.
-Promises: a statement changes all the shards it should, or raises and changes none.
-Leaves to others: `insert.py`, `copy_from.py`; the changes computed at the gateway (`computed_rows.py`, `merge.py`).
+An UPDATE or DELETE that each shard can evaluate alone runs there as the user's SQL. Any other, and every MERGE, is
+computed at the gateway and applied to the shards row by row (`computed_rows.py`, `merge.py`). `insert.py` and
+`copy_from.py` handle loads.
+
+A statement either writes all affected shards, or raises and writes none.
 """
 
 from __future__ import annotations
@@ -63,9 +64,9 @@ def run(
     targets: Sequence[WriteTarget],
     old_rows: str = "",
 ) -> Result:
-    """Run a statement that changes data. targets: what it can write, which is locked. Raises errors.Error.
+    """Run a DML statement whose `targets` are already locked. Raises errors.Error.
 
-    old_rows: a table of the gateway's connection that gets the rows which an UPDATE changes, as they were.
+    `old_rows` names a table on the gateway connection that receives the old versions of updated rows.
     """
     match statement.kind:
         case StatementKind.INSERT:
@@ -73,7 +74,8 @@ def run(
         case StatementKind.COPY_FROM:
             return run_copy(gateway, connections, statement, parameters, targets[0] if targets else None)
         case StatementKind.TRUNCATE:
-            with gateway.transactions.memory.reserve(is_long=True):  # It loads indexes that are on disk, too.
+            # TRUNCATE also loads the indexes from disk.
+            with gateway.transactions.memory.reserve(is_long=True):
                 return _truncate(gateway, connections, statement)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
@@ -90,9 +92,9 @@ def routes_of_change(
     statement: Statement,
     parameters: Parameters,
 ) -> list[TableRoute]:
-    """The shards that a change can touch, without running it; empty for one that touches no table of the catalog.
+    """Return the shards that a write can touch, without running it. The list is empty for non-catalog tables.
 
-    Raises errors.Error for a statement that could not run.
+    Raises errors.Error if the statement is invalid.
     """
     match statement.kind:
         case StatementKind.INSERT | StatementKind.COPY_FROM:
@@ -110,7 +112,7 @@ def routes_of_change(
                 hint="EXPLAIN supports queries, INSERT, UPDATE, DELETE, MERGE, TRUNCATE and COPY … FROM.",
             )
     if not routes:
-        # Not about our tables: DuckDB knows whether it could run.
+        # No catalog table is involved, so DuckDB validates the statement.
         check(connections.gateway, Composed(((statement.text, 0),)), parameters)
     return routes
 
@@ -141,12 +143,13 @@ _MOVES = "updating the shard key can move rows between shards"
 
 @dataclass(frozen=True, slots=True)
 class PlannedChange:
-    """An UPDATE, DELETE or MERGE of a table of the catalog, and how it runs.
+    """A `PlannedChange` is the plan for an UPDATE, DELETE or MERGE of a catalog table.
 
-    text: with its parameters numbered. routes: of its tables, the target's first. across: why no shard can make its
-    part alone; None if each can. pinned: the shard keys of the rows that it reads and writes, if it names them and
-    neither reads others nor moves any. by_unique: the same for a unique key without the shard key, and its conditions.
-    moved: the keys that rows have before and behind it, if it reads no others, moves them and names both.
+    - `text` has numbered parameters, and `routes` lists the target first.
+    - `across` says why the shards cannot run it independently, and is None if they can.
+    - `pinned` has the shard keys of its rows, if it names them, reads no other rows and moves none.
+    - `by_unique` likewise has a unique key that excludes the shard key, with the conditions on it.
+    - `moved` has the old and new shard keys, if it moves rows, names both keys and reads no other rows.
     """
 
     table: Table
@@ -160,7 +163,7 @@ class PlannedChange:
 
     @property
     def places_rows(self) -> bool:
-        """Whether rows may come to shards on which no row was found: new ones, or such with another shard key."""
+        """Return whether inserted or moved rows may land on shards on which no row matched."""
         key = {name.lower() for name in self.table.shard_key}
         return self.parts.verb == "MERGE" or any(
             column.lower() in key for clause in self.parts.clauses for column in clause.columns or ()
@@ -188,7 +191,7 @@ def _change(
         and participant.can_evaluate(sql)
         and not _reads_changed_reference(connections, planned)
     ):
-        # A condition that no shard can meet is still checked by one, which also knows the columns of RETURNING.
+        # If no shard can match, one still validates the statement and supplies the columns of RETURNING.
         shards, returning = planned.routes[0].shards or (0,), planned.parts.returning is not None
         return combined(verb, participant.execute(table, shards, sql, parameters, returning=returning))
     check_parameters(planned.text, parameters)
@@ -200,7 +203,7 @@ def _change(
 
 
 def _reads_changed_reference(connections: SessionConnections, planned: PlannedChange) -> bool:
-    """Whether a shard's writer would read a reference table that the transaction has changed, by another writer."""
+    """Return whether a shard would read a reference table that the transaction has modified in another writer."""
     own = connections.transactions.own
     if own is None or planned.table.is_reference:
         return False
@@ -210,7 +213,7 @@ def _reads_changed_reference(connections: SessionConnections, planned: PlannedCh
 def _elsewhere(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, verb: str
 ) -> Result:
-    """Run what is not about a table of the catalog: DuckDB changes a temporary table, or says what is wrong."""
+    """Pass a write of a non-catalog table to DuckDB, which modifies a temporary table or reports the error."""
     sql = statement.text
     connections.transactions.show_own(sql)
     try:
@@ -254,7 +257,7 @@ def _judged_target(
 
 
 def planned_change(gateway: Gateway, statement: Statement, parameters: Parameters) -> PlannedChange | None:
-    """How an UPDATE, DELETE or MERGE runs; None if it is not about a table of the catalog, or not readable."""
+    """Plan an UPDATE, DELETE or MERGE. Return None if it cannot be parsed or its target is not a catalog table."""
     text = statement.numbered.text
     parts = statement.numbered.change
     table = gateway.find_placed(parts.target) if parts is not None else None
@@ -274,7 +277,7 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
         across = None
     pinned = by_unique = moved = None
     if across in (None, _DIFFERS) and len(analysis.refs) == 1:
-        # What the rows of other keys say may change until the locks of these are held.
+        # Key locks suffice only if no other rows are read, since those could change before the locks are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
         by_unique = named_key(table, conditions.comparisons[target])
     if across == _MOVES and len(analysis.refs) == 1:
@@ -293,7 +296,7 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
 
 
 def _assigned(analysis: Analysis, parts: ChangeParts) -> dict[str, Constant | None]:
-    """What an UPDATE gives its columns, by their names in lower case; None for what is no constant."""
+    """Map each lowercase column that an UPDATE sets to its constant, or to None if the value is not constant."""
     constants = {
         one.this.name.lower(): constant_of(one.expression)
         for one in analysis.root.expressions
@@ -314,7 +317,7 @@ def _why_not_alone(
     conditions: Conditions,
     parts: ChangeParts,
 ) -> str | None:
-    """Why the shards cannot each make their part of a change with the user's own text; None if they can."""
+    """Return why the shards cannot each run the user's SQL independently, or None if they can."""
     if parts.verb == "MERGE":
         return "MERGE runs as one join across all shards"
     if analysis.uses_row_numbers():
@@ -345,7 +348,7 @@ def _why_not_alone(
 
 
 def truncated_tables(gateway: Gateway, statement: Statement) -> list[Table]:
-    """The tables of the catalog that a TRUNCATE names."""
+    """Return the catalog tables that a TRUNCATE names."""
     found = [gateway.find_placed(name) for name in statement.listed_names or ()]
     return [table for table in found if table is not None]
 
@@ -358,7 +361,7 @@ def _truncate(gateway: Gateway, connections: SessionConnections, statement: Stat
         if names is None
         else [on_one("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
     ):
-        # Temporary tables, or such as there are none.
+        # These tables are temporary or do not exist.
         connection = duck.execute(connections.gateway, text)
         count += duck.guarded(connection.fetchall)[0][0]
     for table in truncated_tables(gateway, statement):

@@ -1,7 +1,7 @@
-"""An INSERT of VALUES whose serial values or random UUID keys are drawn before it runs, and written into its text.
+"""This module generates the serial values or random UUID keys of an INSERT … VALUES in advance, and inlines them.
 
-So its keys are known in time to find their shards, and to lock these rows in the place of the whole table.
-Leaves to others: that no value is given twice (`gateway/sequence_blocks.py`).
+The keys are then known in time to route the rows, and to lock them instead of the whole table.
+`gateway/sequence_blocks.py` ensures that no sequence value is issued twice.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ from .. import last_value
 from ..context import Context
 
 Drawn = tuple[str, str]
-"""An expression that draws, and the type of the column that gets its value."""
+"""This type pairs a value-generating expression with the type of its target column."""
 Ask = Callable[[str], Sequence[str | None]]
-"""Gives the one column of a query."""
+"""This callback runs a query and returns its single column."""
 
 RANDOM_UUIDS = frozenset({"gen_random_uuid", "uuid", "uuidv4"})
 """These functions return a UUID of version 4."""
@@ -39,23 +39,26 @@ LONGEST_TEXT = 1 << 16
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """names: the columns of the rows; None for all. rows: each value as it is written, or what is drawn for it."""
+    """A `Listed` is a parsed VALUES list, in which each value is SQL text or an expression to evaluate in advance.
+
+    `names` lists its columns, and is None for all.
+    """
 
     names: Sequence[str] | None
     rows: Sequence[Sequence[str | Drawn]]
 
     @property
     def counts(self) -> Counter[Drawn]:
-        """How often each is drawn."""
+        """Return how many values each generating expression must produce."""
         return Counter(item for row in self.rows for item in row if not isinstance(item, str))
 
     def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
-        """The statement with literals for all that is drawn. Raises errors.Error."""
+        """Generate the values, and return the statement with them as literals. Raises errors.Error."""
         literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
         return self.with_literals(parts, text, literals) if literals else text
 
     def with_literals(self, parts: InsertParts, text: str, literals: Mapping[Drawn, Iterator[str]]) -> str:
-        """Return the statement with these literals for what is drawn."""
+        """Return the statement with `literals` in place of its generating expressions."""
         values = (
             ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
             for row in self.rows
@@ -67,9 +70,9 @@ class Listed:
 
 
 def listed(described: Described, parts: InsertParts, random: Sequence[Insertable] = ()) -> Listed | None:
-    """The rows of an INSERT of VALUES, with the columns that it leaves to sequences; None if they cannot be told.
+    """Parse an INSERT's VALUES rows and add the omitted serial columns. Return None if they cannot be parsed.
 
-    random: further columns whose defaults are drawn.
+    `random` lists further columns whose defaults are generated in advance.
     """
     reader = Reader(parts.body)
     at = reader.find(0, "VALUES") or 0
@@ -97,9 +100,9 @@ def listed(described: Described, parts: InsertParts, random: Sequence[Insertable
 
 @contextmanager
 def keys_drawn(context: Context, statement: Statement, *, reserves: bool = False) -> Iterator[Statement]:
-    """Yield a write, with its generated keys if it inserts a few rows and draws nothing else. Raises errors.Error.
+    """Yield a write, with its generated keys inlined if it inserts a few rows and generates nothing else.
 
-    reserves: whether serial values are made durable at once, which the commit of a write set does not do.
+    `reserves` makes serial values durable immediately, which the commit of a write set does not. Raises errors.Error.
     """
     text, written = statement.text, None
     parts = statement.insert if statement.kind is StatementKind.INSERT and len(text) <= LONGEST_TEXT else None
@@ -122,7 +125,7 @@ def keys_drawn(context: Context, statement: Statement, *, reserves: bool = False
 
 def _draw(context: Context, query: str) -> list[str | None]:
     if context.connections.transactions.is_remote:
-        # As a statement it finds the primary, and the values are reserved before a group commits them.
+        # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
         return [one for (one,) in context.run_for(None, query).fetchall()]
     values = [one for (one,) in duck.rows(context.connections.gateway, query)]
     last_value.record(context, values)
@@ -161,7 +164,10 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
 
 
 def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
-    """Returns the rows if each draws one value, usually its shard key, and nothing depends on when it does."""
+    """Return the rows if each calls `nextval` once, usually for its shard key, and the timing is irrelevant.
+
+    Otherwise return None.
+    """
     table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
     if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
         return None
@@ -177,7 +183,7 @@ def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
 
 
 def left_to_sequences(described: Described, named: Sequence[str] | None) -> list[Insertable]:
-    """The columns beside those named whose defaults draw. named: None for all."""
+    """Return the columns not in `named` whose defaults use a sequence. None for `named` means all columns."""
     if named is None:
         return []
     folded = {name.lower() for name in named}
@@ -189,7 +195,7 @@ def _draws(column: Insertable) -> bool:
 
 
 def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
-    """The spans of the values of each row; None if there is anything but rows."""
+    """Return the spans of each row's values, or None if the list has anything but rows."""
     spans = reader.listed(start, reader.end)
     if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
         return None
@@ -197,7 +203,7 @@ def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | No
 
 
 def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool) -> str | Drawn:
-    """A value of a row as it is written, or what is to be drawn for it."""
+    """Return a value's SQL text, or the expression and type from which to generate it."""
     piece = reader.piece(*span)
     written = "" if piece is None else piece.text
     if column is None:
@@ -214,10 +220,10 @@ def _default(column: Insertable) -> Drawn:
 
 
 def _literals(drawn: Drawn, count: int, ask: Ask) -> Iterator[str]:
-    """So many values of an expression. Raises errors.Error."""
+    """Evaluate an expression `count` times and return the values as literals. Raises errors.Error."""
     expression, kind = drawn
     texts = ask(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
-    # A bare number tells the shard of its row at once.
+    # A row can be routed directly by a bare number.
     is_number = kind.endswith(("INT", "INTEGER"))
     return iter(
         "NULL" if text is None else text if is_number else f"CAST({quote_string(text)} AS {kind})"

@@ -1,4 +1,4 @@
-"""Rows of an upsert that are lost: of several with one key DuckDB takes the first, and says nothing of the others."""
+"""This module reports duplicate keys in an upsert's input, of which DuckDB silently keeps only the first row."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ...types import quote_identifier
 
 
 def repeated_rows(connection: duck.Connection, rows: str, columns: Sequence[str]) -> int:
-    """How many rows of a relation have the key of one before them. columns: of the key; NULL is no key."""
+    """Count the rows of a relation that repeat an earlier row's key `columns`. Keys with a NULL are ignored."""
     keys = [quote_identifier(name) for name in columns]
     known = " AND ".join(f"{key} IS NOT NULL" for key in keys)
     groups = (
@@ -23,9 +23,9 @@ def repeated_rows(connection: duck.Connection, rows: str, columns: Sequence[str]
 
 
 def tell_repeated(connections: SessionConnections, table: Table, columns: Sequence[str], lost: int) -> None:
-    """Tell the user of rows that were lost. columns: of the key.
+    """Warn that `lost` rows were skipped as duplicates of the key `columns`.
 
-    Raises DataError (21000) where the session wants it as PostgreSQL has it.
+    Raises DataError (21000) instead if the session wants PostgreSQL's behavior.
     """
     if not lost:
         return

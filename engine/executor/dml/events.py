@@ -1,6 +1,6 @@
-"""What a change is to triggers: its table, its event, and those that it fires.
+"""This module describes a write as trigger events: its table, its operation and the triggers that it fires.
 
-Leaves to others: firing them (`triggers.py`).
+`triggers.py` fires them.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ _EVENTS = {
     StatementKind.TRUNCATE: ("DELETE", "TRUNCATE"),
     StatementKind.MERGE: ("MERGE", "MERGE"),
 }
-"""By kind: the event, and how the tag of the result begins."""
+"""This maps each statement kind to its trigger event and the start of its command tag."""
 
 
 class TableTriggers:
-    """The triggers of the catalog in force, by table; one for all sessions of a database. Safe for threads."""
+    """`TableTriggers` indexes the current catalog's triggers by table, for all sessions. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._known: tuple[object, dict[tuple[str, str], list[Trigger]]] = (None, {})
 
     def by_table(self) -> dict[tuple[str, str], list[Trigger]]:
-        """Those of each table that has some, in the order in which they fire."""
+        """Return the triggers of each table that has any, in firing order."""
         catalog = self._gateway.catalog
         known, found = self._known
         if known is not catalog:
@@ -54,10 +54,11 @@ class TableTriggers:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """The change of one table.
+    """An `Event` is a write to one table.
 
-    name: `INSERT`, `UPDATE`, `DELETE` or `MERGE`. triggers: those that it fires; of a MERGE, all of the table.
-    head: its numbered text up to RETURNING; returning: the list behind that. alias: what the table is called there.
+    `name` is `INSERT`, `UPDATE`, `DELETE` or `MERGE`. `triggers` are those that it fires, or all of the table's for a
+    MERGE. `head` is its SQL before RETURNING, with numbered parameters. `returning` is the list after that, in which
+    the table is called `alias`.
     """
 
     table: Table
@@ -70,27 +71,29 @@ class Event:
 
     @property
     def passes_rows(self) -> bool:
-        """Whether a trigger reads the rows that change."""
+        """Return whether a trigger reads the affected rows."""
         return any(
             one.parts.for_each_row or one.parts.old_table or one.parts.new_table for one in self.triggers
         )
 
     @property
     def passes_old_rows(self) -> bool:
-        """Whether one reads what they were before an UPDATE."""
+        """Return whether a trigger reads the old rows of an UPDATE."""
         return self.name == "UPDATE" and any(one.parts.old_table for one in self.triggers)
 
     def returned(self, rows: str) -> str:
-        """The query for what RETURNING gives of the rows in a table."""
-        # A subquery, which has no rowid that could be taken for that of the rows.
+        """Return the query that evaluates the RETURNING list over the table `rows`."""
+        # The subquery hides the staging table's rowid, which could be mistaken for the target's.
         return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
 
     def judged(self, rows: str) -> str:
-        """A change of that table, of which DuckDB refuses what it takes in a query but not behind RETURNING."""
+        """Return a DELETE on `rows` with which DuckDB rejects expressions that are valid in a query but not in
+        RETURNING.
+        """
         return f"DELETE FROM {rows} AS {quote_identifier(self.alias)} RETURNING {self.returning}"
 
     def check(self, chain: Sequence[Trigger]) -> None:
-        """Raise NotSupportedError for what DuckDB refuses. chain: the triggers that have led to it."""
+        """Raise NotSupportedError for trigger uses that DuckDB rejects. `chain` has the triggers that led here."""
         if not self.triggers:
             return
         if any(one in chain for one in self.triggers):
@@ -128,7 +131,7 @@ _BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
 
 
 def has_steps(context: Context, statement: Statement) -> bool:
-    """Whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
+    """Return whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
     if has_triggers(context.gateway, statement):
         return True
     remote, sql = context.connections.remote, statement.text
@@ -141,7 +144,7 @@ def has_steps(context: Context, statement: Statement) -> bool:
 
 
 def is_returned_here(context: Context, event: Event) -> bool:
-    """Whether the coordinator has to evaluate RETURNING, over the written rows.
+    """Return whether the coordinator has to evaluate RETURNING over the written rows.
 
     DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
     """
@@ -151,14 +154,14 @@ def is_returned_here(context: Context, event: Event) -> bool:
 
 
 def drawing(context: Context, sql: str) -> list[str]:
-    """As `drawing_texts`, with the macros that the session has."""
+    """Return the texts that advance a sequence, among `sql` and the permanent and temporary macros that it calls."""
     own = context.connections.transactions.definitions.temporary_texts
     listed = {one.name.lower(): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
     return drawing_texts(sql, listed | own)
 
 
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:
-    """Whether a change fires any."""
+    """Return whether a write fires any trigger."""
     known = gateway.shared(TableTriggers).by_table()
     if not known or not any(table.key in known for table in _tables(gateway, statement)):
         return False
@@ -166,7 +169,7 @@ def has_triggers(gateway: Gateway, statement: Statement) -> bool:
 
 
 def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
-    """One for each table of the catalog that a change names as its target."""
+    """Return one event for each catalog table that a write targets."""
     name, tag = _EVENTS[statement.kind]
     head, listed = statement.numbered.head_and_returning
     parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None
@@ -193,7 +196,7 @@ def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
 
 
 def _fires(trigger: Trigger, event: str, columns: Collection[str]) -> bool:
-    """columns: those that an UPDATE sets."""
+    """Return whether an event fires a trigger. `columns` are those that an UPDATE sets."""
     listed = trigger.parts.columns
     is_meant = not listed or any(column.lower() in columns for column in listed)
     return event == "MERGE" or (event == trigger.parts.event and is_meant)

@@ -1,4 +1,4 @@
-"""Frames of the program around an embedded database, which a session reads where they are, as temporary views."""
+"""This module lets an embedded session read the host program's frames in place, as temporary views."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .temporary import keep_up
 
 
 def borrow(context: Context, name: str, frame: object) -> None:
-    """Have a name mean a frame. The connection to the gateway must be free. Raises errors.Error."""
+    """Register a frame as a temporary view. The gateway connection must be idle. Raises errors.Error."""
     keep_up(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
@@ -19,7 +19,7 @@ def borrow(context: Context, name: str, frame: object) -> None:
 
 
 def give_back(context: Context, name: str) -> None:
-    """Undo that. Raises errors.Error."""
+    """Unregister a frame's view. Raises errors.Error."""
     keep_up(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
     context.borrowed -= {folded(name)}
@@ -28,5 +28,5 @@ def give_back(context: Context, name: str) -> None:
 
 
 def _note_transaction(context: Context) -> None:
-    """DuckDB may undo it together with the transaction that is open."""
+    """Record the open transaction, whose rollback may undo the change to the view."""
     context.noted_in = context.connections.transactions.explicit

@@ -1,7 +1,7 @@
-"""The rows that an INSERT gives, with the names, types and defaults of the columns that they are for.
+"""This module gives an INSERT's input rows the names, types and defaults of their target columns.
 
-DuckDB judges a statement, and fills in the defaults of a VALUES list, by a temporary table that is like the target.
-Leaves to others: where the rows go (`insert.py`).
+DuckDB validates the statement, and fills in the defaults of a VALUES list, using a temporary table like the target.
+`insert.py` routes the rows.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ STAGING = "__duckraft_staging"
 def staging(
     connection: duck.Connection, table: Table, columns: Sequence[Insertable], parts: InsertParts
 ) -> Iterator[Composed]:
-    """The INSERT into a temporary table with the columns and defaults of `table`; messages call it `table`."""
+    """Yield the INSERT, redirected to a temporary table like `table`. Error messages still name `table`."""
     defined = ", ".join(
         f"{quote_identifier(one.column.name)} {one.column.type}"
         + (f" DEFAULT ({one.default})" if one.default else "")
@@ -45,7 +45,7 @@ def staging(
 
 
 def with_names(connection: duck.Connection, parts: InsertParts, parameters: Parameters) -> InsertParts:
-    """BY NAME as a list of columns: those of the query."""
+    """Replace BY NAME with an explicit list of the query's columns."""
     if not parts.by_name:
         return parts
     probe = f"SELECT * FROM ({parts.query}\n) LIMIT 0"
@@ -57,10 +57,10 @@ def with_names(connection: duck.Connection, parts: InsertParts, parameters: Para
 def given_columns(
     table: Table, columns: Sequence[Insertable], parts: InsertParts, unsteady: Set[str]
 ) -> list[Column]:
-    """The columns that the rows carry to the shards, in the order in which the statement names them.
+    """Return the columns that are sent to the shards, starting with those that the statement names, in its order.
 
-    A shard must not work out defaults that decide on the shard, or the unsteady ones, as `now()` is one. Where there
-    is a conflict to resolve, INSERT OR REPLACE replaces the named columns only.
+    A shard must not evaluate shard key defaults, or the volatile ones in `unsteady`, such as `now()`. On a conflict,
+    INSERT OR REPLACE overwrites only the named columns.
     """
     if parts.columns is None:
         return [one.column for one in columns]
@@ -81,14 +81,14 @@ def given_columns(
 
 
 def cast_query(given: Sequence[Column], columns: Sequence[Insertable], parts: InsertParts) -> str:
-    """The rows of the user's query with the target's names and types, and the defaults of what it leaves out."""
+    """Return the user's query with the target's column names and types, and defaults for omitted columns."""
     count = len(given if parts.columns is None else parts.columns)
     names = ", ".join(quote_identifier(column.name) for column in given[:count])
     return with_defaults(given, count, columns, f"SELECT * FROM ({parts.query}\n) AS source({names})")
 
 
 def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Insertable], query: str) -> str:
-    """A query whose columns are the first `count` of `given`, with their types, and the defaults of the others."""
+    """Cast a query of the first `count` columns of `given` to their types, and add defaults for the rest."""
     defaults = {one.column.name: one.default or "NULL" for one in columns}
     casts = ", ".join(
         f"CAST({quote_identifier(column.name) if at < count else f'({defaults[column.name]})'} AS {column.type})"
@@ -99,7 +99,7 @@ def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Inserta
 
 
 def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
-    """The rows of a VALUES list as select lists of the types of their columns; None if they do not fit these."""
+    """Return each VALUES row as a select list cast to the column types, or None if the rows do not fit the columns."""
     table = gateway.find_placed(parts.name)
     known = {one.column.name.lower(): one for one in insertable_columns(gateway, table)} if table else {}
     names, reader = [name.lower() for name in parts.columns or known], Reader(parts.body)

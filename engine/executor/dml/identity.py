@@ -1,9 +1,10 @@
-"""Which row is meant, said so that another copy of a shard knows it too: DuckDB's row numbers differ from copy to copy.
+"""This module identifies a row in a way that is valid on every replica of a shard, which DuckDB's rowids are not.
 
-The primary key says it. Where there is none, or one whose equality is not certain, all columns say it together with how
-many rows alike came before: of rows that are alike in every bit, it does not matter which one changes.
-Promises: values that are equal but not the same, such as 0.0 and -0.0, INTERVALs of 30 days and of a month, or texts
-under a collation, are told apart.
+The primary key identifies it. Without one, or if its equality is inexact, all columns do so together with an occurrence
+number. Among bitwise identical rows, it does not matter which one is modified.
+
+Values that are equal but not identical are distinguished, such as 0.0 and -0.0, intervals of 30 days and one month, or
+strings under a collation.
 """
 
 from __future__ import annotations
@@ -20,17 +21,18 @@ from ...lazy import dataclass
 from ...types import Column, quote_identifier
 
 SEEN = '"duckraft seen"'
-"""The staged column with the number under which the gateway has seen a row."""
+"""This staged column holds the rowid that the gateway saw for a row."""
 
 _OCCURRENCE = '"duckraft occurrence"'
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The columns that say which row is meant. unique: no two rows of a shard have the same values in them.
+    """An `Identity` lists the columns that identify a row.
 
-    collated: VARCHAR columns may have a collation. by_number: the statement tells rows that are alike by rowid, so
-    of these the ones change that have the numbers in SEEN, where a copy has them so.
+    `unique` means that no two rows of a shard agree in all of them. `collated` means that VARCHAR columns may have a
+    collation. `by_number` means that the statement uses rowid, so among identical rows those with the rowids in SEEN
+    are preferred, if the replica has them.
     """
 
     columns: tuple[Column, ...]
@@ -40,18 +42,18 @@ class Identity:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Their names."""
+        """Return the names of the identifying columns."""
         return tuple(column.name for column in self.columns)
 
     @property
     def staged(self) -> list[tuple[str, str]]:
-        """(name, type) of the staged columns by which `matched` finds a row."""
+        """Return (name, type) for the staged columns by which `matched` finds a row."""
         old = [(old_name(column.name), column.type) for column in self.columns]
         return [*old, (SEEN, "BIGINT")] if self.by_number else old
 
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
-    """How rows of a table are told apart. insertable: its columns without the generated ones."""
+    """Return the row identity of a table. `insertable` has its columns except the generated ones."""
     keys = [key.columns for key in keys_on_shards(gateway, table) if key.kind is KeyKind.PRIMARY]
     collated = Collations(gateway.asking).has(table)
     key = set(keys[0]) if keys else set()
@@ -62,16 +64,16 @@ def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) ->
 
 
 def old_name(column: str) -> str:
-    """The name of the staged column with the value that `column` had before the change."""
+    """Return the name of the staged column that holds the old value of `column`."""
     return quote_identifier(f"duckraft old {column}")
 
 
 def matched(
     identity: Identity, source: str, target: str, changing: str, names: tuple[str, str]
 ) -> tuple[str, str]:
-    """A relation with the rows of `source`, and the condition that joins each to the row of the table that it means.
+    """Return a FROM item for the rows of `source`, and the condition that joins each to its row in the table.
 
-    names: the aliases of the two in that join. The other arguments are those of `_located`.
+    `names` has the aliases of the two sides. See `_located` for the other arguments.
     """
     given, here = names
     if identity.unique:
@@ -81,14 +83,14 @@ def matched(
 
 
 def _located(identity: Identity, source: str, target: str, changing: str) -> str:
-    """A query for the rows of `source` with ROW, the number of the row that each means, NULL for new rows.
+    """Return a query that adds each `source` row's target rowid as ROW, or NULL for a new row.
 
-    The identity is not unique. source: has the columns `old_name` of the identity. target: the table, with its
-    `rowid`. changing: a condition on `given`, the source, for the rows that mean one of the table.
+    This is for a non-unique identity, whose `old_name` columns `source` has. `target` is the table, with its `rowid`.
+    `changing` is a condition on the source, aliased `given`, that selects the rows which refer to existing ones.
     """
     values = _Values.of(identity)
     is_other = f"here.{ROW} NOT IN (SELECT {SEEN} FROM given WHERE {SEEN} IS NOT NULL)"
-    # Among rows that are alike, the same ones are picked each time: change capture looks them up in advance.
+    # The choice among identical rows is deterministic, because change capture looks them up in advance.
     orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", f"here.{ROW}")
     given = _numbered(
         "given", f"{source} given", [changing, *values.given_equal, *values.given_exact], orders[0]
@@ -106,8 +108,8 @@ def _located(identity: Identity, source: str, target: str, changing: str) -> str
     )
     if not values.given_exact:
         return f"{ctes.rstrip(', ')} SELECT * EXCLUDE ({_OCCURRENCE}) FROM ({found})"
-    # DuckDB's UPDATE may leave 0.0 where -0.0 was to be written, as it takes them for equal, and on a copy it may not:
-    # what is not found to the last bit is a row that is equal.
+    # DuckDB's UPDATE may leave 0.0 in place of the equal -0.0, and replicas may differ in this. A row without a bitwise
+    # match therefore falls back to an equal one.
     lost = _numbered("given", f"(SELECT * EXCLUDE ({_OCCURRENCE}) FROM found) given", values.given_equal)
     free = _numbered(
         "here", f"(SELECT * EXCLUDE ({_OCCURRENCE}) FROM here) here", values.here_equal, f"here.{ROW}"
@@ -124,7 +126,7 @@ def _located(identity: Identity, source: str, target: str, changing: str) -> str
 
 @dataclass(frozen=True, slots=True)
 class _Values:
-    """SQL of the values that say which row is meant, in `given` and in `here`: as DuckDB compares them, and exactly."""
+    """`_Values` holds SQL for the identifying values of `given` and `here`, for ordinary and exact comparison."""
 
     given_equal: list[str]
     here_equal: list[str]
@@ -147,12 +149,12 @@ class _Values:
 
     @property
     def equal(self) -> str:
-        """That a given row and one of the table are equal."""
+        """Return the condition that a source row equals a table row."""
         return _none_distinct(self.given_equal, self.here_equal)
 
     @property
     def same(self) -> str:
-        """That they are the same."""
+        """Return the condition that a source row is identical to a table row."""
         return _none_distinct(self.given_equal + self.given_exact, self.here_equal + self.here_exact)
 
 
@@ -161,7 +163,7 @@ def _none_distinct(given: Sequence[str], here: Sequence[str]) -> str:
 
 
 def _numbered(name: str, relation: str, values: Sequence[str], order: str = "") -> str:
-    """A query for the rows of a relation, those that are alike in some values numbered. order: of these, if any."""
+    """Return a query that numbers the rows of a relation with equal `values`, in `order` if given."""
     ordered = f" ORDER BY {order}" if order else ""
     occurrence = f"system.main.row_number() OVER (PARTITION BY {', '.join(values)}{ordered}) AS {_OCCURRENCE}"
     return f"SELECT {name}.*, {occurrence} FROM {relation}"

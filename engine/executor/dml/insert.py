@@ -1,11 +1,12 @@
-"""INSERT: rows to the shards they belong to.
+"""This module runs an INSERT by sending its rows to their shards.
 
-Three paths, each giving what the next would give:
-- a VALUES list whose keys all belong to one shard, or a short one for an evenly spread table: one shard gets the user's
-  own text;
-- another VALUES list: DuckDB fills a temporary table of the same columns and defaults, whose rows are then dealt out;
-- a query: its rows are dealt out as they stream, in one pass.
-A row that ON CONFLICT DO UPDATE gives another shard key may have to move: such a statement is run as a MERGE.
+It has three equivalent paths, from the most specific to the most general:
+- One shard runs the user's SQL if all keys of a VALUES list belong to it, or if the list is short and the table
+  round-robin.
+- Any other VALUES list fills a temporary table with the same columns and defaults, whose rows are then distributed.
+- A query's rows are distributed as they stream, in one pass.
+
+An ON CONFLICT DO UPDATE that sets the shard key may move rows, and therefore runs as a MERGE.
 """
 
 from __future__ import annotations
@@ -77,9 +78,9 @@ def run_insert(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    """Run an INSERT. locked: its target, if that is a table of the catalog.
+    """Run an INSERT. `locked` is its target, if that is a catalog table.
 
-    Raises errors.Error; then no shard has changed.
+    Raises errors.Error, in which case no shard has changed.
     """
     with numbered_from(statement.text):
         return _insert(gateway, connections, statement.numbered, parameters, locked)
@@ -96,7 +97,7 @@ def _insert(
     parts = statement.insert
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
-        # Not one of our tables: a temporary one, or DuckDB's own error.
+        # The target is not a catalog table: it is temporary, or DuckDB raises the error.
         connections.transactions.show_own(sql)
         with connections.snapshots.one_moment():
             whole, returning = Composed(((sql, 0),)), parts is not None and parts.returning
@@ -195,12 +196,12 @@ def _load(
 
 
 def _has_fixed_columns(parts: InsertParts) -> bool:
-    """Return whether a plain INSERT takes rows that were handed in, through a select list without stars."""
+    """Return whether a plain INSERT reads the caller's Arrow rows through a select list without stars."""
     return not (parts.resolves or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
 
 
 class _CheckedLoads:
-    """For each table, the last such INSERT that DuckDB has accepted."""
+    """`_CheckedLoads` caches, per table, the last INSERT with fixed columns that DuckDB has validated."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
@@ -214,7 +215,7 @@ class _CheckedLoads:
 
 
 def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
-    """Tell whether the VALUES list of an INSERT that was run as it stands had several rows with one key."""
+    """Report duplicate keys in the VALUES list of an INSERT that a shard has run unchanged."""
     text = number_parameters(sql)
     parts = parse_insert(text)
     table = gateway.find_placed(parts.name) if parts is not None else None
@@ -232,7 +233,7 @@ def values_shard(
     sql: str,
     parameters: Parameters,
 ) -> int | None:
-    """The database's shard that can run an INSERT of a VALUES list by itself; None if there is no one certain."""
+    """Return the database shard that can run an INSERT … VALUES alone, or None if that is not certain."""
     if not (parts.is_values and may_run_on_one_shard(gateway, table, sql)):
         return None
     if table.is_reference:
@@ -243,19 +244,19 @@ def values_shard(
     if not isinstance(pinned, PinnedRows) or mixes_up(parts, pinned.count):
         return None
     shards = pinned.shards(parameters)
-    # A row without a shard takes the path for many rows, which tells which one it is.
+    # A row without a shard takes the bulk path, whose error identifies the row.
     return next(iter(shards)) if shards is not None and len(shards) == 1 else None
 
 
 def mixes_up(parts: InsertParts, count: int) -> bool:
-    """Whether DuckDB returns the rows of a VALUES list in another order than the list's. count: its rows."""
+    """Return whether DuckDB's RETURNING may reorder a VALUES list of `count` rows."""
     return parts.returning and parts.resolves and count > 1
 
 
 def pinned_values(
     gateway: Gateway, table: Table, parts: InsertParts, sql: str
 ) -> PinnedRows | DealtRows | None:
-    """The rows of a VALUES list that the shards can take as the user's own text; None if their keys are not certain."""
+    """Return the keys of a VALUES list that shards can run as the user's SQL, or None if they are uncertain."""
     if table.is_reference:
         return None
     analysis = _runs_alone(gateway, table, parts, sql)
@@ -271,7 +272,7 @@ def pinned_values(
 
 
 def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
-    """The keys of the rows of a list; None if they are not certain. names: of the columns that the rows have."""
+    """Return the shard keys of VALUES rows that have the columns `names`, or None if they are uncertain."""
     folded = [name.lower() for name in names]
     if not all(name.lower() in folded for name in table.shard_key):
         return None
@@ -288,7 +289,7 @@ def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> Pi
 
 
 def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
-    """An INSERT of a VALUES list, parsed, if a shard can run it by itself as long as all rows are its own."""
+    """Return the analysis of an INSERT … VALUES if a shard that owns all its rows can run it alone, else None."""
     if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
         return None
     if kept_conflict(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
@@ -333,7 +334,7 @@ def _job(
 def load_all(
     gateway: Gateway, connections: SessionConnections, job: Load, locked: WriteTarget | None
 ) -> Result:
-    """Deal the rows out, all or none. Raises errors.Error."""
+    """Distribute a job's rows to their shards atomically. Raises errors.Error."""
     participant = participant_of(gateway, connections, job.table)
     if locked is not None and locked.is_batch:
         job = replace(job, is_batch=True, reads_tables=locked.reads_tables)
@@ -351,14 +352,14 @@ def load_all(
 def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
     if not job.is_batch or job.table.is_distributed:
         return None
-    from ...gateway.participants.batches import LocalBatch  # Late: it needs numpy.
+    from ...gateway.participants.batches import LocalBatch  # Imported lazily: it needs numpy.
 
     plain = replace(job, verb="INSERT INTO", target_alias="", tail="").write
     return LocalBatch(gateway, connections, plain, job.write.sql(0, "") if job.keeps_first else None)
 
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
-    """The job with the values that the shards cannot draw from sequences, drawn by its query."""
+    """Extend a job's query with the sequence defaults, which the shards cannot evaluate."""
     drawn = drawing_defaults(gateway, job.table, job.columns)
     if not drawn:
         return job

@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class InsertTarget:
-    """These are a table of the catalog, and the columns that an INSERT gives values for."""
+    """An `InsertTarget` is a catalog table and the columns that an INSERT gives values for."""
 
     table: Table
     columns: tuple[Column, ...]
 
     @property
     def head(self) -> str:
-        """The INSERT up to its rows."""
+        """Return the INSERT's SQL up to its rows."""
         table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
         return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
 
     def from_texts(self, sources: Iterable[str]) -> str:
-        """Return the INSERT that loads `text_rows`. sources: an expression over c0, c1, … for each column."""
+        """Return the INSERT that loads `text_rows`. `sources` has an expression over c0, c1, … for each column."""
         casts = (f"CAST({source} AS {one.type})" for source, one in zip(sources, self.columns, strict=True))
         return from_arrow(self.head, ", ".join(casts))
 

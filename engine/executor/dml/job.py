@@ -1,7 +1,6 @@
-"""A bulk load on either path: the job, its outcome, and the statements that both paths share.
+"""This module defines a bulk load's job and outcome, and the SQL that both load paths share.
 
-Leaves to others: moving the rows (`load.py` as a stream of Arrow batches, `staged_load.py` for types that Arrow
-changes).
+`load.py` streams the rows as Arrow batches, and `staged_load.py` handles the types that Arrow would alter.
 """
 
 from __future__ import annotations
@@ -23,19 +22,21 @@ from ...types import Column, Parameters, Row, quote_identifier
 from .returning_order import hash_of
 
 SHARD = "__duckraft_shard"
-"""The column that carries a row's shard number beside the columns of the query."""
+"""This extra column carries each row's shard number."""
 
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What to load. query: gives exactly the columns `columns` of `table`, already of their types.
+    """A `Load` describes a bulk insert. `query` returns exactly the `columns` of `table`, with their types.
 
-    dealt: how many rows a spread table has already, so that small loads go on where the last one ended.
-    tail: `ON CONFLICT …` and `RETURNING …`, as in INSERT. verb: `INSERT INTO`, `INSERT OR REPLACE INTO`, ….
-    told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returning_order.py`.
-    unique: where rows in conflict change others, the columns of the key; of several rows with one, the first counts.
-    has_condition: whether others may be left out as well. is_batch, reads_tables: as in `WriteTarget`.
-    handed: the select list of the user's query, if that reads nothing but the rows that were handed in.
+    - `verb` is `INSERT INTO`, `INSERT OR REPLACE INTO` or similar, and `tail` has the ON CONFLICT and RETURNING
+      clauses.
+    - `told_by` has the columns that identify RETURNING rows if a shard reorders them (`returning_order.py`).
+    - `unique` has the key columns of an upsert. Of several rows with the same key, the first wins.
+    - `has_condition` says that the upsert's WHERE may skip other rows too.
+    - `dealt` is the row offset for round robin, so that a small load continues where the last one ended.
+    - `is_batch` and `reads_tables` are as in `WriteTarget`.
+    - `handed` is the select list of the user's query, if that reads only the caller's Arrow rows.
     """
 
     table: Table
@@ -56,15 +57,15 @@ class Load:
 
     @property
     def keeps_first(self) -> bool:
-        """Whether the order of the rows decides: of those with one key, the first is inserted.
+        """Return whether row order matters, because the first of several rows with the same key wins.
 
-        As in DuckDB, that is certain for what it reads in one go, and not from one row group to the next.
+        As in DuckDB, that is guaranteed within one batch, but not across row groups.
         """
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
     @property
     def write(self) -> Write:
-        """The INSERT that each shard runs for its rows. It sorts them, unless their order matters."""
+        """Return the INSERT that each shard runs. It sorts the rows, unless their order matters."""
         conflict = split_returning(self.tail)[0]
         names = ", ".join(map(quote_identifier, self.columns))
         columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
@@ -84,16 +85,16 @@ class Load:
         return sorted(shards, key=self.table.groups.__getitem__ if self.table.groups else None)
 
     def numbered_query(self, placement: str | None = None) -> str:
-        """The query with each row's shard number last, NULL for a row without a shard. placement: goes before it."""
+        """Return the query with `placement`, if any, and then the shard number appended. NULL means no shard."""
         added = filter(None, (placement, f"CAST({shard_sql(self.table)} AS USMALLINT) AS {SHARD}"))
         return f"SELECT *, {', '.join(added)} FROM ({self.query}\n)"
 
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """What was loaded: the number of rows, and what RETURNING gave, with its columns.
+    """`Loaded` is the outcome of a load: its row count, and the rows and columns of RETURNING.
 
-    lost: how many rows did not count, because one before them had their key.
+    `lost` counts the rows that were skipped because an earlier row had the same key.
     """
 
     count: int
@@ -103,7 +104,7 @@ class Loaded:
 
 
 def no_shard(table: Table, key: Sequence[Any]) -> NoShardError:
-    """The error for a row whose key no shard takes. key: its values, in the order of the shard key."""
+    """Return the error for a row that belongs to no shard. `key` has its values in shard key order."""
     named = ", ".join(
         f"{name} = {sql_literal(value)}" for name, value in zip(table.shard_key, key, strict=True)
     )

@@ -1,6 +1,6 @@
-"""Long `INSERT … VALUES` of literals: their rows go the way of those of a query, without DuckDB's parser.
+"""This module loads a long `INSERT … VALUES` of literals like a query's rows, bypassing DuckDB's parser.
 
-Leaves to others: which lists can be read (`parser/value_rows.py`), and all other inserts.
+`parser/value_rows.py` decides which lists qualify.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ _BATCH_ROWS = 16_384
 def run_listed(
     context: Context, sql: str, check: Callable[[str], object], run: Callable[[str], Result]
 ) -> Result | None:
-    """Run an INSERT of many literals; None if it is none.
+    """Run an INSERT of many literals, or return None for any other statement.
 
-    check: raises errors.Error if the client may not run an INSERT of this kind, of which it is given a short one. run:
-    runs one of a query's rows.
+    `check` gets a short INSERT of the same form, and raises errors.Error if the client may not run it. `run` executes
+    the equivalent INSERT … SELECT.
     """
     if (found := insert_head(sql)) is None or (target := target_of(context, found[1])) is None:
         return None
@@ -34,7 +34,7 @@ def run_listed(
     if not listed.is_certain():
         return None
     check(f"{head}({', '.join(['NULL'] * len(given))})")
-    from .point.execution import run_point  # Late: it needs sqlglot.
+    from .point.execution import run_point  # Imported lazily: it needs sqlglot.
 
     if not may_have_policies(context) and (result := run_point(context, sql, None)) is not None:
         return result
@@ -44,5 +44,5 @@ def run_listed(
 
 
 def _text(name: str, listed: Listed, type_: str) -> str:
-    """The SQL of a literal's text."""
+    """Return the SQL that reads a column of literal texts, unescaping quotes if needed."""
     return f"replace({name}, '''''', '''')" if listed.has_quotes and type_ == "VARCHAR" else name

@@ -1,11 +1,11 @@
-"""Rows into shards, in bulk: one pass over a query's rows, dealt to one writer per shard as Arrow.
+"""This module bulk-loads a query's rows in one pass, distributing them as Arrow to one writer per shard.
 
-A reader runs the query and cuts each batch (`scatter.py`); a bounded queue leads to each shard's writer, a thread that
-inserts what arrives through the table's participant. A small load needs no threads, and may join the memtable.
-Promises: memory is bounded by the queues; the first error of any reader or writer stops them all and is raised; whether
-anything is kept is decided by the caller's transactions, which the writers work in.
-Leaves to others: the query (`insert.py`, `copy_from.py`, `commands/ddl/tables.py`), the transactions
-(`gateway/connections`).
+A reader runs the query and partitions each batch (`scatter.py`). A bounded queue feeds each shard's writer thread,
+which inserts through the table's participant. A small load needs no threads, and may join the memtable.
+
+The queues bound memory use. The first error in the reader or any writer stops them all and is raised. The writers work
+in the caller's transactions (`gateway/connections`), which decide whether anything is committed. `insert.py`,
+`copy_from.py` and `commands/ddl/tables.py` build the query.
 """
 
 from __future__ import annotations
@@ -47,17 +47,20 @@ if TYPE_CHECKING:
     from .scatter import ShardNumbers
 
 BATCH_ROWS = 122_880
-"""DuckDB's row group: smaller batches cost more for each row, larger ones only memory."""
+"""This is DuckDB's row group size. Smaller batches cost more per row, and larger ones only cost memory."""
 
 BATCH_BYTES = 32 << 20
-"""Wide rows are joined only up to so many."""
+"""Batches of wide rows are coalesced only up to this size."""
 
 _ORDERED_BATCH_BYTES = 1 << 30
-"""The same where the first row of a key wins, which is certain only inside of a batch: see `Load.keeps_first`."""
+"""This limit applies instead if the first row of a key must win, which holds only within a batch."""
 
 READ_ROWS = 20_480
-"""How many rows are asked of DuckDB at a time. It has the kernel clear new pages for each large batch, which takes
-longer than joining small ones; and the texts of a column can have no more than 2 GB in one."""
+"""This many rows are fetched from DuckDB at a time.
+
+For each large batch the kernel must zero new pages, which is slower than coalescing small ones. A batch can also hold
+only 2 GB of strings per column.
+"""
 
 QUEUED_BATCHES = 4
 _SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
@@ -65,13 +68,13 @@ _SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
 _Placed: TypeAlias = tuple[int, "pa.RecordBatch"]
 _POLL_S = 0.05
 _LEAST_BYTES = 1 << 18
-"""Of a batch or a chunk, however short memory is."""
+"""The size limit of a batch or chunk never falls below this, however low memory is."""
 
 
 def load(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None = None
 ) -> Loaded:
-    """Run the job. batch: locks its keys, if it is a batch for local shards. Raises errors.Error."""
+    """Run a load. `batch` locks its keys, if it is a batch for local shards. Raises errors.Error."""
     if job.returning or must_be_staged(job.table):
         return load_staged(connections, participant, job, batch)
     batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(job.table.placements))
@@ -134,9 +137,9 @@ def _write(
 
 
 def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
-    """The bytes of a batch, and of a lane's chunk for the log. limit: `memory_limit`, which counts neither.
+    """Return the sizes of a batch and of a lane's WAL chunk, given `memory_limit`, which counts neither.
 
-    The batches on their way take about a quarter as much as that, and so do the chunks of all lanes.
+    The batches in flight take about a quarter of `limit`, and so do the chunks of all lanes.
     """
     if limit is None:
         return BATCH_BYTES, CHUNK_BYTES
@@ -156,7 +159,7 @@ def _feed(
 ) -> None:
     """Hand every batch to its lane, and wait until all lanes are done.
 
-    ends_in_turn: a group locks the keys of a batch when its rows end, which must be in order.
+    `ends_in_turn` finishes the lanes in lock order, because a group locks a batch's keys when its rows end.
     """
     try:
         for shard, piece in batches:
@@ -167,7 +170,7 @@ def _feed(
         failed.set()
         raise
     finally:
-        # All first: a writer compresses most of its last rows only when it knows that they are the last.
+        # End all lanes before joining any: a writer compresses most of its last rows only when its input ends.
         for lane in lanes.values():
             lane.end()
             if ends_in_turn:
@@ -177,7 +180,7 @@ def _feed(
 
 
 def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None) -> Iterator[_Placed]:
-    """(shard, rows) pieces of the query's result, in order.
+    """Yield the query's result as (shard, rows) pieces, in order.
 
     With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
     """
@@ -203,19 +206,19 @@ def _last_column(batch: pa.RecordBatch) -> ShardNumbers:
     import numpy as np
 
     numbers = batch.column(-1)
-    # Not by `to_numpy`, which loads pandas.
+    # Avoid `to_numpy`, which imports pandas.
     return np.frombuffer(numbers.buffers()[1], np.uint16)[numbers.offset :][: len(numbers)]
 
 
 def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch]]:
-    """All at once, before the reader waits for a lane: from memory it takes a third longer than from the caches."""
+    """Gather all pieces before waiting for a lane. Once the rows leave the CPU caches, it takes a third longer."""
     return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
 def _numbered(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
 ) -> Generator[pa.RecordBatch, None, None]:
-    """The rows with their shard numbers last, in batches of at most about `BATCH_ROWS`, none of them empty."""
+    """Yield non-empty batches of at most about `BATCH_ROWS` rows, with the shard number as the last column."""
     handed = connections.handed_rows
     if (
         handed is not None
@@ -254,15 +257,15 @@ def _numbered(
 
 
 def _are_ready(job: Load, schema: pa.Schema) -> bool:
-    """Return whether rows that were handed in are what the job's query would make of them, and can be placed here."""
-    from ...storage.arrow_types import has_types  # Late: it needs Arrow.
+    """Return whether the caller's Arrow rows already match the job's query, and can be routed without DuckDB."""
+    from ...storage.arrow_types import has_types  # Imported lazily: it needs Arrow.
 
     is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
     return is_unchanged and _hashed_in_arrow(job) is not None and has_types(schema, job.write.columns)
 
 
 def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
-    """Yield rows that DuckDB will not see before they are committed, and must not refuse then."""
+    """Validate and yield rows that DuckDB sees only after the commit, when it must not reject them."""
     import pyarrow as pa
 
     for batch in rows:
@@ -289,7 +292,7 @@ def _hashed_in_arrow(job: Load) -> HashStrategy | None:
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:
-    """The error that names the first row without a shard."""
+    """Return the error that names the first row without a shard."""
     import pyarrow.compute as compute
 
     at = compute.index(numbers.is_null(), True).as_py()
@@ -298,7 +301,7 @@ def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardErro
 
 
 def _check(lanes: Iterable[_Lane]) -> None:
-    """Raise what a writer has failed with, if one has."""
+    """Raise the first writer's error, if any has failed."""
     errors: list[BaseException] = []
     for lane in lanes:
         if lane.error is not None:
@@ -308,7 +311,7 @@ def _check(lanes: Iterable[_Lane]) -> None:
         if errors:
             raise errors[0]
     finally:
-        # An error knows the frames that it came through, and these the lanes: connections would stay open in a circle.
+        # The traceback references the lanes, and that reference cycle would keep connections open.
         errors.clear()
 
 
@@ -317,7 +320,7 @@ class _AbandonedError(Exception):
 
 
 class _Lane:
-    """The queue and the writer thread of one shard; the thread starts with the first batch."""
+    """A `_Lane` is the queue and writer thread of one shard. The thread starts with the first batch."""
 
     def __init__(self, shard: int, loader: Loader, job: Load, failed: threading.Event) -> None:
         self.count = 0
@@ -329,11 +332,11 @@ class _Lane:
         self._queue: queue.Queue[pa.RecordBatch | None] = queue.Queue(QUEUED_BATCHES)
         self._failed = failed
         self._keys: list[pa.RecordBatch] = []
-        """The unique columns of its rows, where these must be counted."""
+        """These are the key columns of the lane's rows, if duplicates must be counted."""
         self._thread: threading.Thread | None = None
 
     def put(self, piece: pa.RecordBatch) -> None:
-        """Hand over some rows; waits while the writer is behind, unless something failed."""
+        """Queue rows for the writer. Wait while the queue is full, unless the load has failed."""
         if self._thread is None:
             run = contextvars.copy_context().run
             self._thread = start_thread(run, self._write, piece.schema, name=f"duckraft-load-{self._shard}")
@@ -345,7 +348,7 @@ class _Lane:
                 continue
 
     def end(self) -> None:
-        """Tell the writer that nothing more comes."""
+        """Signal the end of the input to the writer."""
         while self._thread is not None and self._thread.is_alive():
             try:
                 self._queue.put(None, timeout=_POLL_S)
@@ -359,7 +362,7 @@ class _Lane:
             self._thread.join()
 
     def lost(self, connection: duck.Connection) -> int:
-        """How many rows did not count, because one before them had their key."""
+        """Return how many rows were skipped because an earlier row had the same key."""
         lost = self._given - self.count if self._job.unique else 0
         if not (lost and self._job.has_condition):
             return lost
@@ -367,7 +370,7 @@ class _Lane:
             return repeated_rows(connection, ROWS_NAME, self._job.unique)
 
     def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
-        """Write these rows, which are all, in the calling thread. Raises errors.Error."""
+        """Write the lane's entire input in the calling thread. Raises errors.Error."""
         with work(CHANGE, self._job.table.placements[self._shard]) as done:
             done.rows = sum(piece.num_rows for piece in pieces)
             self._load(pieces[0].schema, iter(pieces), done)
@@ -385,7 +388,7 @@ class _Lane:
         except _AbandonedError as error:
             error.__traceback__ = error.__context__ = None
         except BaseException as error:  # Raised again by `load`, in the thread that waits for this one.
-            # Without the frames of this thread, which know the rows: DuckDB holds these as long as somebody does.
+            # Drop the traceback, whose frames reference the rows. DuckDB holds those as long as any reference exists.
             error.__context__ = None
             self.error = error.with_traceback(None)
             self._failed.set()
@@ -394,7 +397,7 @@ class _Lane:
 def _with_keys_kept(
     batches: Iterator[pa.RecordBatch], columns: Sequence[str], kept: list[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """The batches as they come. kept: gets these columns of them."""
+    """Yield the batches, and append their `columns` to `kept`."""
     for batch in batches:
         kept.append(batch.select(list(columns)))
         yield batch
@@ -403,9 +406,9 @@ def _with_keys_kept(
 def _arriving(
     batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work
 ) -> Iterator[pa.RecordBatch]:
-    """The batches of a lane. done: told of the time it waits for them.
+    """Yield a lane's batches, and record the waiting time in `done`.
 
-    It knows no connection: DuckDB holds it, and would never be freed in such a circle.
+    DuckDB holds this generator, so it must reference no connection. Such a cycle would never be freed.
     """
     while True:
         try:

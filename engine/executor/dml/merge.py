@@ -1,8 +1,10 @@
-"""MERGE INTO: one join of the target and the source at the gateway, which says for each row what happens to it.
+"""This module runs MERGE INTO as one join at the gateway, which determines the action for each row.
 
-Each clause is a step. A pair of rows, or a row without a partner, takes the first step of its kind whose condition
-holds; its new values are computed beside it, and the shards get what is theirs (`staged_change.py`).
-Promises: what DuckDB's MERGE does, whatever shards the rows are on: a row may be hit once, ERROR changes nothing.
+Each clause is a step. A matched pair or an unmatched row takes the first step of its kind whose condition holds. The
+same query computes its new values, and `staged_change.py` applies them to the shards.
+
+The result is that of DuckDB's MERGE, whichever shards the rows are on. A row may be affected only once, and an ERROR
+clause leaves everything unchanged.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ def run_merge(
     text: str,
     parameters: Parameters,
 ) -> Result:
-    """Run a MERGE into a table of the catalog. text: its parameters are numbered. Raises errors.Error."""
+    """Run a MERGE with numbered parameters on a catalog table. Raises errors.Error."""
     parts = parse_change(text)
     if parts is None:
         invariant(False, "this MERGE is one of the known forms")
@@ -61,7 +63,7 @@ def run_merge(
 
 
 def merge(connections: SessionConnections, target: Target, parameters: Parameters) -> Result:
-    """Run a MERGE. Raises errors.Error; then no shard has changed."""
+    """Run a MERGE. Raises errors.Error, in which case no shard has changed."""
     names = [column.name for column in target.table.columns]
     parts = with_one_side(
         target.parts, target.alias, names, partial(_source_columns, connections, target, parameters)
@@ -99,13 +101,13 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
 
 
 def _is_steady(target: Target) -> bool:
-    """Whether a row's step comes out the same if it is worked out again, beside each of the new values."""
+    """Return whether the clause conditions are deterministic, so that the step can be recomputed for each value."""
     conditions = [clause.condition for clause in target.parts.clauses if clause.condition is not None]
     return not any(calls_unsteady_function(condition.text) for condition in conditions)
 
 
 def _joined(connections: SessionConnections, target: Target, parameters: Parameters) -> list[Piece]:
-    """FROM with the join that finds partners. Rows without one are in it where a clause is for them."""
+    """Return the FROM clause that joins target and source. It keeps unmatched rows if a clause handles them."""
     parts = target.parts
     matches = {clause.match for clause in parts.clauses}
     side = {
@@ -128,9 +130,9 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
 
 
 def _step(target: Target) -> list[Piece]:
-    """Which step a row takes, NULL for DO NOTHING.
+    """Return the SQL for a row's step number, which is NULL for DO NOTHING.
 
-    Whatever depends on it repeats it: DuckDB takes no alias for what has a subquery.
+    Dependent expressions repeat it, because DuckDB cannot reuse the alias of an expression with a subquery.
     """
     row = f"{quote_identifier(target.alias)}.{ROW}"
     kinds = {
@@ -157,7 +159,7 @@ def _step(target: Target) -> list[Piece]:
 def _computed(
     connections: SessionConnections, target: Target, number: int, clause: Clause, parameters: Parameters
 ) -> Computed | None:
-    """The step of a clause; None for one that changes nothing."""
+    """Return the step for a clause, or None if the clause writes nothing."""
     if clause.action is Action.DELETE:
         return step_of(target, number, clause.action)
     if clause.action not in (Action.UPDATE, Action.INSERT):
@@ -175,7 +177,7 @@ def _computed(
 def _of_source(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[tuple[str, ...], tuple[Piece, ...]]:
-    """The names of the source's columns, and an expression for each."""
+    """Return the names of the source's columns, and an expression for each."""
     names = _source_columns(connections, target, parameters)
     name = relation_name(_given(target.parts.source).text) or SOURCE_ROW
     return names, tuple(Piece(f"{quote_identifier(name)}.{quote_identifier(one)}", None) for one in names)
@@ -191,7 +193,7 @@ def _source_columns(
 
 
 def _source_row(connections: SessionConnections, target: Target, parameters: Parameters) -> str:
-    """One more column beside a source that is a join, where its columns are taken without a name in front."""
+    """Return an extra struct column for a source that is a join, if its columns are used unqualified."""
     row = quote_identifier(SOURCE_ROW)
     takes_all = any(clause.star is not None for clause in target.parts.clauses)
     is_join = relation_name(_given(target.parts.source).text) is None
@@ -204,7 +206,7 @@ def _source_row(connections: SessionConnections, target: Target, parameters: Par
 
 
 def _message(target: Target, step: Sequence[Piece]) -> list[Piece]:
-    """The column with what a step that is an ERROR says; nothing where there is none. step: from `_step`."""
+    """Return the select item for the messages of ERROR clauses, if there are any. `step` comes from `_step`."""
     pieces: list[Piece] = []
     for number, clause in enumerate(target.parts.clauses):
         if clause.action is Action.ERROR and clause.message is not None:
@@ -240,7 +242,7 @@ def _raise_errors(connections: SessionConnections, target: Target, stage: str) -
 
 
 def _given(piece: Piece | None) -> Piece:
-    """A piece that every MERGE has."""
+    """Return a part that every MERGE has, asserting that it is present."""
     if piece is None:
         invariant(False, "a MERGE has a source, and a condition or columns")
         raise AssertionError

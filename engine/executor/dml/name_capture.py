@@ -1,7 +1,7 @@
-"""Expressions of a change that would mean something else beside the rows as the gateway computes with them.
+"""This module protects DML expressions whose names would bind differently in the gateway's query.
 
-There the target has columns of ours besides its own, and both sides of a MERGE are seen in every clause. Such an
-expression becomes a subquery over one row with just the columns that it should see: these are found first.
+There the target has extra internal columns, and every MERGE clause sees both sides. Such an expression is wrapped in a
+subquery over one row with only the columns that it should see, which take precedence.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from .volatility import calls_unsteady_function
 
 
 def with_whole_rows(parts: ChangeParts, alias: str, columns: Sequence[str]) -> ChangeParts:
-    """The change with `t` as a value, `t.*` and `COLUMNS(…)` meaning the target's own columns, where that can be said.
+    """Rewrite a write so that `t` as a value, `t.*` and `COLUMNS(…)` cover only the target's own columns.
 
-    It cannot in a condition that joins, and `COLUMNS` would mean those of a source too.
+    This is not possible in a join condition, or for `COLUMNS` if there is a source, whose columns it would include.
     """
 
     def shadowed(piece: Piece, *, is_condition: bool = False) -> Piece:
@@ -41,9 +41,9 @@ def with_whole_rows(parts: ChangeParts, alias: str, columns: Sequence[str]) -> C
 def with_one_side(
     parts: ChangeParts, alias: str, columns: Sequence[str], of_source: Callable[[], Sequence[str]]
 ) -> ChangeParts:
-    """A MERGE whose subqueries find, in clauses for rows without a partner, the columns of the one side that there is.
+    """Rewrite a MERGE so that subqueries in NOT MATCHED clauses bind to the side that exists.
 
-    of_source: gives the names of the source's columns.
+    `of_source` returns the source's column names.
     """
     source = None if parts.source is None else relation_name(parts.source.text)
 
@@ -77,9 +77,9 @@ def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
 
 
 def _over(piece: Piece, relation: str, columns: Sequence[str], *, is_condition: bool = False) -> Piece:
-    """The expression over a row with these columns of a relation, which is called as that is.
+    """Wrap an expression in a subquery over these columns of `relation`, under the same name.
 
-    One that may give something else each time stays: DuckDB runs a subquery once for rows that are alike.
+    A volatile expression is left alone, because DuckDB runs a subquery only once for identical rows.
     """
     if calls_unsteady_function(piece.text):
         return piece

@@ -1,10 +1,11 @@
-"""Which shard keys a change names: those of its VALUES, or those that its WHERE leaves.
+"""This module finds the shard keys that a write is restricted to by its VALUES or its WHERE clause.
 
-What is found is kept as the places of the constants, so that it can be worked out again for other parameters and
-literals without parsing again.
-Promises: if keys are told, every row that the change can write has one of them. A key is told in the canonical forms of
-its columns, so that 1, 1.0 and '1' are the same key of a BIGINT. What is not certain is told as None.
-Leaves to others: which statements can be pinned at all (`insert.py`, `dml.py`), locks (`transactions`).
+It records the positions of the constants, so the keys can be recomputed for other parameters and literals without
+parsing.
+
+If keys are returned, every row that the statement can write has one of them. Otherwise the result is None. Keys are
+canonical, so 1, 1.0 and '1' are the same BIGINT key. `insert.py` and `dml.py` decide which statements qualify, and
+`transactions` takes the locks.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ from ...sharding.keys import types_of
 from ...types import Parameters
 
 MOST_KEYS = 64
-"""A change of more keys is told by its shards alone."""
+"""A write with more keys than this is described only by its shards."""
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The constants of which one is the value of a key column. takes_null: whether NULL among them is such a value."""
+    """A `Choice` lists the constants that a key column may equal. `takes_null` says whether a NULL counts."""
 
     constants: tuple[Constant, ...]
     takes_null: bool
@@ -38,7 +39,7 @@ class Choice:
     def values(
         self, key_type: KeyType, parameters: Parameters, literals: Sequence[str] | None
     ) -> list[Any] | None:
-        """The values, of the key's type; None if one is not certain."""
+        """Return the values coerced to the key's type, or None if any is uncertain."""
         found: list[Any] = []
         for constant in self.constants:
             value = constant.value(parameters, literals)
@@ -55,7 +56,7 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class PinnedRows:
-    """The keys of the rows that a change can write: for each of `rows`, every combination of its columns' choices."""
+    """`PinnedRows` has the keys that a write can touch: for each of `rows`, every combination of its choices."""
 
     table: Table
     types: tuple[KeyType, ...]
@@ -63,13 +64,13 @@ class PinnedRows:
 
     @classmethod
     def of_values(cls, table: Table, rows: Sequence[Sequence[Constant]]) -> PinnedRows:
-        """Those of a VALUES list. rows: of each, the constants of the key's columns."""
+        """Build the keys of a VALUES list. `rows` has each row's constants for the key columns."""
         chosen = tuple(tuple(Choice((constant,), takes_null=True) for constant in row) for row in rows)
         return cls(table, types_of(table.strategy.key), chosen)
 
     @classmethod
     def of_conditions(cls, table: Table, comparisons: Sequence[Comparison]) -> PinnedRows | None:
-        """Those that conditions leave, all of which must hold; None if they leave a column of the key open."""
+        """Build the keys that satisfy all `comparisons`, or return None if a key column is unconstrained."""
         columns: list[Choice] = []
         for column in table.strategy.key:
             choices = (
@@ -84,9 +85,9 @@ class PinnedRows:
         return cls(table, types_of(table.strategy.key), (tuple(columns),)) if columns else None
 
     def with_moved(self, assigned: Mapping[str, Constant | None]) -> PinnedRows | None:
-        """These keys, and those that their rows have behind an UPDATE; None if a new value is no constant.
+        """Return these keys plus the rows' keys after an UPDATE, or None if a new value is not constant.
 
-        assigned: the new values, by the names of their columns in lower case.
+        `assigned` maps lowercase column names to their new values.
         """
         (before,) = self.rows
         after = list(before)
@@ -100,11 +101,11 @@ class PinnedRows:
 
     @property
     def count(self) -> int:
-        """How many rows a VALUES list has."""
+        """Return the number of rows in the VALUES list."""
         return len(self.rows)
 
     def shards(self, parameters: Parameters, literals: Sequence[str] | None = None) -> set[int] | None:
-        """The database's shards of all the keys; None if they are not certain, or one has no shard."""
+        """Return the database shards of all keys, or None if a key is uncertain or has no shard."""
         found: set[int] = set()
         for values in self._values(parameters, literals):
             shard = None if values is None else self._shard(values)
@@ -116,9 +117,9 @@ class PinnedRows:
     def keys(
         self, parameters: Parameters, literals: Sequence[str] | None = None
     ) -> tuple[PinnedKey, ...] | None:
-        """The keys, each once, in an order that all changes share, so that they lock them in the same one.
+        """Return the distinct keys in the lock order that all writes share.
 
-        None if they are not certain, are more than MOST_KEYS, or one has no shard.
+        Return None if a key is uncertain or has no shard, or if there are more than MOST_KEYS.
         """
         found: dict[PinnedKey, None] = {}
         for values in self._values(parameters, literals):
@@ -159,7 +160,7 @@ class PinnedRows:
 
 
 def _choice(comparison: Comparison, key_type: str) -> Choice | None:
-    """What a condition leaves of its column, if that is one of some constants."""
+    """Return the constants to which a comparison restricts its column, or None if it does not."""
     if comparison.operator is not Operator.IN:
         return None
     if not all(is_comparable(constant.as_type, key_type) for constant in comparison.constants):

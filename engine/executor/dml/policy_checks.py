@@ -43,7 +43,7 @@ def policy_checks(gateway: Gateway, connections: SessionConnections, table: Tabl
 
 @dataclass(frozen=True, slots=True)
 class PolicyChecks:
-    """Its methods raise ProgrammingError (42501) for a row that violates a policy."""
+    """`PolicyChecks` raises ProgrammingError (42501) for a row that violates a policy."""
 
     gateway: Gateway
     connections: SessionConnections
@@ -72,7 +72,7 @@ class PolicyChecks:
                 self._check(self.guard.new_rows[step.action], old | assigned, rows)
 
     def check_conflicts(self, relation: str, key: Sequence[str], *, has_condition: bool) -> None:
-        """Ensure that no row of an upsert conflicts with a hidden one. key: the expressions of the unique key."""
+        """Ensure that no row of an upsert conflicts with a hidden one. `key` has the unique key's expressions."""
         parts = ", ".join(f"{part} AS v{at}" for at, part in enumerate(key))
         same = " AND ".join(f"new.v{at} = old.v{at}" for at in range(len(key)))
         hidden = (

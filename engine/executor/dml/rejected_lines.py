@@ -1,4 +1,4 @@
-"""Lines of a CSV file that COPY … FROM leaves out with IGNORE_ERRORS: DuckDB keeps them aside, the user is told."""
+"""This module warns about the CSV lines that COPY … FROM skips with IGNORE_ERRORS."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def is_on(option: str, value: str) -> bool:
 
 
 def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:
-    """The options of a file, with those that keep the lines that it leaves out, unless the user keeps them."""
+    """Add the options that make DuckDB store skipped CSV lines, unless the user already stores them."""
     leaves_out = options.get("ignore_errors", "").strip("'").lower() in _TRUE
     is_kept = any(name == "store_rejects" or name.startswith("rejects_") for name in options)
     return {**options, **_KEPT} if kind == "csv" and leaves_out and not is_kept else dict(options)
@@ -36,7 +36,7 @@ def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:
 def telling_rejects(
     connections: SessionConnections, table: Table, options: Mapping[str, str]
 ) -> Iterator[None]:
-    """The block reads a file with options from `with_rejects`: say how many lines it has left out."""
+    """Warn how many lines were skipped by a block that reads a file with options from `with_rejects`."""
     connection = connections.gateway
     if options.get("rejects_table") != _KEPT["rejects_table"]:
         yield

@@ -1,7 +1,7 @@
-"""Whether the WAL may store a write as the user's SQL, judged with the catalog and the column defaults.
+"""This module decides whether the WAL may store a write as the user's SQL, given the catalog and column defaults.
 
-Leaves to others: reading the text (`parser/determinism.py`), the values of `now()` and its like
-(`gateway/participants/instants.py`).
+`parser/determinism.py` analyzes the SQL, and `gateway/participants/instants.py` fixes the values of `now()` and similar
+functions.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from ...parser.mentions import keywords
 
 
 def own_names(gateway: Gateway) -> frozenset[str]:
-    """The names, folded, of the user's macros and types: they may mean something else when a log is read."""
+    """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
     kinds = ("MACRO", "TYPE")
     return frozenset(known.name.lower() for known in gateway.catalog.definitions if known.kind in kinds)
 
 
 def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
-    """Whether a change of a table, with values in place of `now()`, gives the same on the same rows, ever."""
+    """Return whether a write always has the same effect on the same rows, once `now()` is replaced by its value."""
     steady, own = without_instants(text), own_names(gateway)
     if not is_replayable(steady, own=own):
         return False
@@ -39,12 +39,12 @@ def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
 
 
 def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:
-    """As `may_run_again`, for a text that a single shard gets. A replication group decides for itself what it logs."""
+    """Apply `may_run_again` to SQL for a single shard. A replication group decides for itself what it logs."""
     return (table.is_distributed and not table.is_reference) or may_run_again(gateway, table, text)
 
 
 def unsteady_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozenset[str]:
-    """The names of the columns whose defaults may have another value another time."""
+    """Return the names of the columns whose defaults are not deterministic."""
     own = own_names(gateway)
     return frozenset(
         one.column.name

@@ -1,7 +1,7 @@
-"""The rows that DML returns, in the form that the client wants.
+"""This module delivers the rows of RETURNING in the form that the client wants.
 
-Rows of RETURNING are Python's values, or as exact as the session's client wants them: then they stay Arrow's, and each
-is passed on as where it is, until `exactly` makes a result of all.
+They are Python values, unless the client needs exact ones. Then they stay in Arrow, and each row is passed on as a
+reference to its table and position, until `exactly` assembles the result.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ def needs_exact(wants: WantsArrow | None, columns: Sequence[Column]) -> bool:
 
 
 def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> WantsArrow | None:
-    """What a client wants of the rows of a change, if they may have values that Python has not; else None.
+    """Return the client's Arrow selector if RETURNING may have values that Python cannot represent, else None.
 
-    table: that changes, if it is one of the catalog.
+    `table` is the target, if it is a catalog table.
     """
     if wants is None or "returning" not in sql.lower():
         return None
@@ -40,7 +40,7 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
     if not starts:
         return None
     if wants == query_start.exactly:
-        return as_arrow  # They go back into DuckDB, on another node.
+        return as_arrow  # The rows go back into DuckDB on another node.
     types = {column.name.lower(): column.type for column in table.columns} if table is not None else {}
     for lexeme in lexemes[starts[-1] + 1 :]:
         found: Sequence[str | None] = ()
@@ -49,12 +49,12 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
         elif lexeme.kind in (Kind.WORD, Kind.QUOTED):
             found = [types.get(lexeme.identifier.lower())]
         if any(kind is None or INEXACT.search(kind) for kind in found):
-            return wants  # An expression may give anything.
+            return wants  # An expression may have any type.
     return None
 
 
 def exactly(result: Result) -> Result:
-    """The result of a change, whose rows come as Arrow if they were kept so."""
+    """Return a write's result, assembled as Arrow if its rows are references to Arrow tables."""
     rows = result.fetchall()
     whole = kept_table(rows, [column.name for column in result.columns])
     if whole is None:
@@ -66,7 +66,7 @@ def exactly(result: Result) -> Result:
 
 
 def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
-    """The rows of a change as one table with these columns, if they were kept as Arrow; None if there are none."""
+    """Assemble row references into one Arrow table with the columns `names`. Return None if there are none."""
     if not rows or not isinstance(rows[0][0], Kept):
         return None
     import pyarrow as pa
@@ -76,14 +76,14 @@ def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
     for kept in dict.fromkeys(row[0] for row in rows):
         starts[kept] = count
         count += kept.table.num_rows
-    # A mark behind the columns has done its work.
+    # Drop the trailing ordering mark, which is no longer needed.
     tables = [kept.table.select(range(len(names))).rename_columns(names) for kept in starts]
-    # Arrow takes no rows of views of strings, and only some of these may have them.
+    # Arrow's `take` does not support string views, and only some of the tables may have them.
     whole = pa.Table.from_batches(without_views(batch) for table in tables for batch in table.to_batches())
     places = [starts[row[0]] + row[1] for row in rows]
     if places == list(range(count)):
         return whole
     try:
         return whole.take(pa.array(places))
-    except pa.ArrowNotImplementedError:  # There are views inside other types.
+    except pa.ArrowNotImplementedError:  # String views are nested inside other types.
         return pa.concat_tables(whole.slice(place, 1) for place in places).combine_chunks()

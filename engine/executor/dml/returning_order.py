@@ -1,9 +1,8 @@
-"""RETURNING of an INSERT: its rows in the order of the input, whichever shards gave them.
+"""This module puts the RETURNING rows of an INSERT in input order, whichever shards produced them.
 
-A shard gives the rows of a plain INSERT in the order in which it got them. Where DuckDB looks for conflicts, they come
-in the order of a hash table; a hash of the columns that say which row it is, given back beside them, tells where each
-belongs.
-Promises: rows that cannot be told apart by it keep the order in which they were given.
+A shard returns the rows of a plain INSERT in the order received. With conflict handling, DuckDB returns them in hash
+table order, so each row carries a *mark*: a hash of its identifying columns. Rows with the same mark keep their
+relative order.
 """
 
 from __future__ import annotations
@@ -16,24 +15,24 @@ from ...types import Row, quote_identifier
 
 
 def hash_of(columns: Iterable[str]) -> str:
-    """SQL that tells rows apart by the values of these columns."""
+    """Return the SQL that computes a row's mark from these columns."""
     return f"system.main.hash({', '.join(map(quote_identifier, columns))})"
 
 
 def in_order(marks: Iterable[Hashable], given: Iterable[tuple[Hashable, Row]]) -> list[Row]:
-    """The rows given, in the order of the input.
+    """Return the rows of `given` in input order.
 
-    marks: of each row of the input, what tells it from others. given: each row that was returned, with its mark; some
-    of the input may have none.
+    `marks` has the mark of each input row, and `given` pairs each returned row with its mark. Some input rows may
+    return nothing.
     """
     waiting: defaultdict[Hashable, deque[Row]] = defaultdict(deque)
     for mark, row in given:
         waiting[mark].append(row)
     ordered = [rows.popleft() for rows in map(waiting.get, marks) if rows]
-    # An update may have changed what tells a row.
+    # An update may have changed a row's mark.
     return [*ordered, *chain.from_iterable(waiting.values())]
 
 
 def without_mark(rows: Sequence[Row]) -> list[tuple[Hashable, Row]]:
-    """Rows whose last column is their mark, as `in_order` takes them."""
+    """Split the trailing mark off each row, giving the (mark, row) pairs that `in_order` takes."""
     return [(row[-1], row[:-1]) for row in rows]

@@ -1,9 +1,8 @@
-"""Round robin for tables without a shard key: a short VALUES list goes to the shard that has received the fewest rows.
+"""This module sends a short VALUES list for a table without a shard key to the shard that has received the fewest rows.
 
-Such rows have no shard key. What they are locked by is a number that no others have: their change waits for whoever
-holds the whole shard, and for no other insert.
-Promises: the shards of a table take turns, whichever session inserts. Safe for threads.
-Leaves to others: long lists and queries, whose rows are dealt out one by one (`load.py`).
+The insert locks a unique number in place of a key, so it waits for a lock on the whole shard but never for another
+insert. The rotation is shared by all sessions, and is thread-safe. `load.py` distributes long lists and queries row by
+row.
 """
 
 from __future__ import annotations
@@ -23,11 +22,11 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 MOST_ROWS = 16
-"""A longer list is worth dealing out."""
+"""A longer list is worth distributing across the shards."""
 
 
 class Turns:
-    """Which shard has been dealt how many rows of each table of a database, a few at a time, since it was opened."""
+    """`Turns` counts the rows that small inserts have sent to each shard of each table since the database opened."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -36,12 +35,12 @@ class Turns:
         self._lock = threading.Lock()
 
     def next(self, table: Table, rows: int) -> PinnedKey:
-        """The number of the database's shard that takes so many rows, and what these are locked by."""
+        """Return the database shard for the next `rows` rows, and their lock key."""
         shards = table.strategy.shard_count
         with self._lock:
             dealt = self._dealt.get(table.key)
             if dealt is None or len(dealt) != shards:
-                # It goes on where the last row was dealt: a table that is opened again and again is even, too.
+                # Resume from the table's row count, so that it stays balanced even if it is reopened often.
                 with self._gateway.asking() as connection:
                     first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
                 dealt = self._dealt[table.key] = [int(shard < first) for shard in range(shards)]
@@ -52,7 +51,7 @@ class Turns:
 
 @dataclass(frozen=True, slots=True)
 class DealtRows:
-    """The rows of one statement, or of each of its shape. count: how many these are."""
+    """`DealtRows` routes the `count` rows of a statement, or of each statement of its shape, by round robin."""
 
     table: Table
     turns: Turns
@@ -63,5 +62,5 @@ class DealtRows:
         parameters: Parameters = None,  # noqa: ARG002
         literals: Sequence[str] | None = None,  # noqa: ARG002
     ) -> tuple[PinnedKey, ...]:
-        """The number of the database's shard that takes the rows now, with what stands for their shard keys."""
+        """Return the database shard whose turn it is, with a lock key in place of the shard keys."""
         return (self.turns.next(self.table, self.count),)

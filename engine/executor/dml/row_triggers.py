@@ -1,7 +1,7 @@
-"""The body of a trigger FOR EACH ROW, as one change for all rows.
+"""This module rewrites the body of a FOR EACH ROW trigger as one write for all rows.
 
-That is how DuckDB runs it, too: what the body does for one row, it does not see for the next. DuckDB takes INSERTs and
-DELETEs for bodies, and no others.
+DuckDB runs it the same way, so the body does not see its effects for earlier rows. DuckDB accepts only INSERT and
+DELETE as bodies.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _BODY = '"duckraft body"'
 
 
 def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
-    """The change. rows: the table that has them."""
+    """Return the SQL that runs a trigger's body for all rows of the table `rows`."""
     body = trigger.parts.body
     row = "new" if trigger.parts.event == "INSERT" else "old"
     inserted = parse_insert(body)
@@ -28,7 +28,7 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     deleted = parse_change(body)
     if deleted is None:
         raise InternalError(f"could not parse the body of {trigger}")
-    # The row as one column, and beside it those of its columns that a bare name can mean in the body.
+    # Select the row as one column, plus those of its columns that a bare name in the body can refer to.
     own, fired = gateway.find_placed(deleted.target), gateway.find_placed(trigger.table[1:])
     taken = {row, *(column.name.lower() for column in own.columns)} if own else {row}
     columns = fired.columns if fired and deleted.source is None else ()
@@ -43,7 +43,7 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
     values = typed_rows(gateway, parts) if parts.is_values else None
     if values is None:
         return f"{head} SELECT {_BODY}.* FROM {rows}, LATERAL ({parts.query}\n) AS {_BODY}"
-    # No join, which would compute `nextval` and `random` once for all rows that are alike.
+    # Avoid a join, which would evaluate `nextval` and `random` only once for identical rows.
     query = " UNION ALL ".join(f"SELECT {one} FROM {rows}" for one in values)
     return f"{parts.prefix}{head} {query}"
 

@@ -1,7 +1,6 @@
-"""One Arrow batch cut into a piece for each shard.
+"""This module partitions an Arrow batch into one piece per shard.
 
-Promises: every row goes into exactly one piece and keeps its order there.
-Leaves to others: which row belongs where.
+Every row goes into exactly one piece, in its original order. The caller computes each row's shard.
 """
 
 from __future__ import annotations
@@ -21,24 +20,24 @@ if TYPE_CHECKING:
     ShardNumbers = npt.NDArray[np.integer[Any]]
 
 _VIEW = "c16"
-"""The 16 bytes of a view as a complex number, the widest element that numpy copies in one step."""
+"""This dtype treats a 16-byte view as a complex number, the widest element that numpy copies in one step."""
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """Some rows of a batch. rows: their positions; None for all of them."""
+    """A `Piece` selects the rows of a batch at the positions `rows`, or all of them for None."""
 
     batch: pa.RecordBatch
     rows: Indices | None = None
 
     def gathered(self) -> pa.RecordBatch:
-        """The rows as a batch of their own. This is what costs, and least while the batch is in the caches."""
+        """Copy the rows into their own batch. This is the costly step, and is fastest while the batch is in cache."""
         import pyarrow as pa
         import pyarrow.compute as compute
 
         if self.rows is None:
             return self.batch
-        # Not by `pa.array`, which loads pandas.
+        # Avoid `pa.array`, which imports pandas.
         rows = pa.Array.from_buffers(pa.int64(), len(self.rows), [None, pa.py_buffer(self.rows)])
         if not any(map(is_view, self.batch.schema.types)):
             return compute.take(self.batch, rows, boundscheck=False)
@@ -50,7 +49,7 @@ class Piece:
 
 
 def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int) -> list[tuple[int, Piece]]:
-    """(shard, its rows) for each shard that has some. shard_numbers: one per row, 0 ≤ number < shard_count."""
+    """Return (shard, piece) for each shard that gets rows. Each row has a shard number below `shard_count`."""
     import numpy as np
 
     counts = np.bincount(shard_numbers, minlength=shard_count)
@@ -72,9 +71,9 @@ def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int
 
 
 def deal(batch: pa.RecordBatch, dealt: int, shard_count: int) -> list[tuple[int, Piece]]:
-    """Slices of a batch for the shards of a spread table, as even as if rows were dealt one by one.
+    """Slice a batch across the shards of a round-robin table, as evenly as if it were distributed row by row.
 
-    dealt: how many rows of the table were dealt before, which decides on the shard that comes first.
+    `dealt` counts the rows distributed earlier, which determines the first shard.
     """
     share, rest = divmod(batch.num_rows, shard_count)
     pieces: list[tuple[int, Piece]] = []
@@ -88,7 +87,7 @@ def deal(batch: pa.RecordBatch, dealt: int, shard_count: int) -> list[tuple[int,
 
 
 def _gather_views(column: pa.Array, rows: Indices) -> pa.Array:
-    """The values at these positions of a column of views, which Arrow's `take` does not know."""
+    """Return the values at the positions `rows` of a view column, which Arrow's `take` does not support."""
     import numpy as np
     import pyarrow as pa
 

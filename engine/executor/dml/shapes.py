@@ -1,9 +1,10 @@
-"""Small writes that are known: changes of rows of one shard whose text, but for its values, was seen before.
+"""This module caches the shapes of small single-shard writes. A shape is the SQL without its values.
 
-Of such a shape it is known which table it changes and where its values name the shard key, so that nothing has to be
-parsed to tell the shard and the lock of the next one. It costs some microseconds.
-Promises: bounded; a shape is good for one catalog version only; what is told here is what `targets.py` would tell.
-Leaves to others: running the statement, whether the session has names or settings of its own that change what it means.
+It records the target table and the positions of the shard key values, so the next statement's shard and lock are found
+in microseconds, without parsing.
+
+The cache is bounded, an entry is valid for one catalog version, and its results equal those of `targets.py`. The caller
+runs the statement, and checks that no session-specific names or settings change its meaning.
 """
 
 from __future__ import annotations
@@ -39,18 +40,18 @@ from .targets import WriteTargets
 
 CAPACITY = 1024
 LONGEST_TEXT = 4096
-"""Characters; longer statements are seldom sent twice."""
+"""Statements with more characters than this are seldom repeated."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class WriteShape:
-    """What is known of all statements of one shape.
+    """A `WriteShape` describes all statements of one shape.
 
-    verb: the first word. tag: the command tag without the number of rows.
-    parameter_count: how many values it takes, if they are a sequence.
-    is_replayable: whether it may run, and be logged, as it is written. returning: whether it gives rows.
-    updates_several: whether it has several rows for those that are in conflict with them.
-    keys: those that duckraft keeps, if it can break any.
+    - `verb` is the first word, and `tag` the command tag without its row count.
+    - `parameter_count` is the expected length of a parameter sequence.
+    - `is_replayable` means that it may run and be logged as written.
+    - `returning` means that it returns rows, and `updates_several` that it is a multi-row upsert.
+    - `keys` has the constraints that duckraft enforces and that it can violate, if any.
     """
 
     table: Table
@@ -65,7 +66,7 @@ class WriteShape:
     keys: InsertedKeys | None = None
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
-        """The write for these values; None if its keys are not certain, are on several shards, or are none."""
+        """Bind the shape to values. Return None unless its keys are certain and on exactly one shard."""
         is_sequence = not isinstance(parameters, Mapping)
         if is_sequence and len(parameters or ()) != self.parameter_count:
             return None
@@ -78,10 +79,9 @@ class WriteShape:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class KnownWrite:
-    """One statement of a known shape.
+    """A `KnownWrite` is one statement of a cached shape, with its `literals`.
 
-    shard: the number of the database's shard that runs it. keys: those of all rows that it reads or writes, for the
-    locks. literals: those of its text.
+    It runs on the database shard `shard`, and locks `keys`, which cover all rows that it reads or writes.
     """
 
     shape: WriteShape
@@ -90,13 +90,13 @@ class KnownWrite:
     literals: Sequence[str]
 
     def may_have_lost(self, count: int) -> bool:
-        """Whether several rows for one key can be the reason why only so many were written."""
+        """Return whether duplicate input keys could explain why only `count` rows were written."""
         given = self.shape.pinned.count
         return self.shape.updates_several and count < given and len(self.keys) < given
 
 
 class WriteShapes:
-    """The shapes of a database, the least recently learnt leaving first. Safe for threads."""
+    """`WriteShapes` is a database's thread-safe cache of write shapes. It evicts the oldest entry first."""
 
     def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
         self._gateway = gateway
@@ -107,12 +107,12 @@ class WriteShapes:
         return len(self._shapes)
 
     def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
-        """The write that a text is; None if its shape is not known, or it is none that qualifies."""
+        """Return the write for `text`, or None if its shape is not cached or it does not qualify."""
         found = self.shape_of(text)
         return None if found is None else found[0].known(parameters, found[1])
 
     def shape_of(self, text: str) -> tuple[WriteShape, Sequence[str]] | None:
-        """The shape of a text and its literals, if it is known."""
+        """Return the cached shape of `text` and its literals, or None."""
         if not self._shapes or len(text) > LONGEST_TEXT or not begins_as_write(text):
             return None
         if text[-1:] == ";":
@@ -126,9 +126,9 @@ class WriteShapes:
         return shape, found[1]
 
     def learn(self, text: str, parameters: Parameters) -> None:
-        """Remember the shape of a statement that the database has run, if there is none yet.
+        """Cache the shape of a statement that has run, unless it is already cached.
 
-        Raises errors.Error if DuckDB cannot be asked for the columns.
+        Raises errors.Error if the columns cannot be read from DuckDB.
         """
         found = fingerprint(text) if len(text) <= LONGEST_TEXT and begins_as_write(text) else None
         if found is None:
@@ -217,7 +217,7 @@ class WriteShapes:
         )
 
     def _is_replayable(self, table: Table, text: str) -> bool:
-        """Whether the WAL may store a text, with values in place of `now()`. A group decides that for itself."""
+        """Return whether the WAL may store this SQL, with values for `now()`. A group decides that for itself."""
         if table.is_distributed:
             return True
         defaults = [
@@ -227,11 +227,11 @@ class WriteShapes:
 
 
 _MARK = "7305119"
-"""Digits by which a literal is found again. The number behind them is that of its slot."""
+"""These digits identify a marker literal, and are followed by its slot number."""
 
 
 def markers_of(shape: str, literals: Sequence[str]) -> list[str] | None:
-    """Literals of the same kinds, each of which tells its slot; None if the shape has something like them."""
+    """Return a marker of the same kind for each literal, encoding its slot, or None if the shape contains `_MARK`."""
     if _MARK in shape:
         return None
     return [
@@ -248,7 +248,7 @@ def _slots(markers: Sequence[str]) -> dict[str | int, int]:
 
 
 def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
-    """The keys with each literal tied to its place; None if one has none. markers: as the literals were written."""
+    """Bind each key literal, written as one of `markers`, to its slot. Return None if one has no slot."""
     slots = _slots(markers)
     rows: list[tuple[Choice, ...]] = []
     for row in pinned.rows:
@@ -271,5 +271,5 @@ def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant |
 
 
 def parameter_count(text: str) -> int:
-    """How many values a numbered text takes."""
+    """Return the number of distinct parameters in SQL with numbered parameters."""
     return len({lexeme.text for lexeme in significant(text) if lexeme.kind is Kind.PARAMETER})

@@ -1,7 +1,7 @@
-"""Writes of a known shape that DuckDB runs on one shard: they skip parsing and planning.
+"""This module runs single-shard writes of a cached shape in DuckDB, skipping parsing and planning.
 
-Promises: such a write does what it would do in `changes.py`, by the same call of its participant.
-Leaves to others: which writes are known (`shapes.py`), and those that need no DuckDB (`point`).
+Such a write makes the same participant call as in `changes.py`, and has the same effect. `shapes.py` caches the shapes,
+and `point` handles the writes that need no DuckDB.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from .write_target import WriteTarget
 
 
 def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a write of a known shape; None if it is none. Raises errors.Error."""
+    """Run a write of a cached shape, or return None if it does not qualify. Raises errors.Error."""
     known = _known(context, sql, parameters)
     if known is None:
         return None
@@ -36,7 +36,7 @@ def run_small(context: Context, sql: str, parameters: Parameters) -> Result | No
 
 
 def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
-    """What is known of a statement, if its text alone says what it does, whichever session sends it."""
+    """Return the cached write for a statement if its meaning is independent of the session, and otherwise None."""
     transactions = context.connections.transactions
     if not begins_as_write(sql) or context.has_own_macros or transactions.default_read_only:
         return None
@@ -62,7 +62,7 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
         target = WriteTarget(table, (known.shard,), known.keys)
         participant = participant_of(context.gateway, connections, table)
         if (
-            shape.catalog_version != context.gateway.catalog.version  # DDL has run while it waited.
+            shape.catalog_version != context.gateway.catalog.version  # DDL has run during the wait for locks.
             or not participant.can_evaluate(sql)
             or (shape.keys is not None and not shape.keys.admit(context, target, parameters, known.literals))
         ):

@@ -1,10 +1,11 @@
-"""A change that was computed at the gateway, carried to the shards.
+"""This module applies a write that was computed at the gateway to the shards.
 
-The rows to change wait in a table of the gateway: each says by shard and by its identity which row it is about, the
-number of the step that changes it, the step's new values, and the shard where the row belongs afterwards. Each shard
-takes its own by one operation; a row that belongs elsewhere afterwards is deleted here and inserted there.
-Promises: all shards change, or none. Rows leave before any arrives, so that a key may pass from one row to another.
-Leaves to others: which rows and what values (`computed_rows.py`), how a row is found (`identity.py`).
+The rows are staged in a gateway table. Each has the shard and identity of the row that it affects, its step number, its
+new values and its destination shard. Each shard applies its rows in one operation. A row that changes shards is deleted
+from one and inserted into the other.
+
+Either all shards change or none does. Moving rows are all deleted before any is inserted, so that a key can pass from
+one row to another. `computed_rows.py` computes the rows, and `identity.py` locates them.
 """
 
 from __future__ import annotations
@@ -39,9 +40,9 @@ _CHANGE = '"duckraft change"'
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What happens to the staged rows of one number: an UPDATE, a DELETE or an INSERT.
+    """A `Step` is the UPDATE, DELETE or INSERT that applies to the staged rows with its number.
 
-    columns: those whose new values are staged. moves: whether it may change the shard of a row.
+    `columns` are those with staged new values. `moves` says whether it may change a row's shard.
     """
 
     number: int
@@ -52,11 +53,10 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class StagedChange:
-    """Staged rows and what to do with them.
+    """A `StagedChange` describes staged rows and how to apply them.
 
-    stage: the full name of their table. identity: of the rows. first_shard: of those that are locked.
-    insertable: the columns that a row which moves takes with it. returning: the user's pieces of the list behind
-    RETURNING, of which there are none without one.
+    `stage` is the full name of their table, and `first_shard` the first locked shard. A moving row takes the
+    `insertable` columns with it. `returning` has the pieces of the user's RETURNING list, if any.
     """
 
     verb: str
@@ -73,18 +73,18 @@ class StagedChange:
 
     @property
     def steps_by_number(self) -> dict[int, Step]:
-        """Its steps by their numbers."""
+        """Return the steps, keyed by number."""
         return {step.number: step for step in self.steps}
 
 
 def value_name(step: int, column: str) -> str:
-    """The name of the staged column with the new values of `column`."""
+    """Return the name of the staged column that holds a step's new values for `column`."""
     return quote_identifier(f"duckraft {step} {column}")
 
 
 @contextmanager
 def staging_table(connection: duck.Connection) -> Iterator[str]:
-    """A name for a table at the gateway that every connection sees; the table is dropped in the end."""
+    """Yield a unique name for a gateway table that all connections can see, and drop the table on exit."""
     name = f"memory.duckraft.{quote_identifier(f'change {uuid.uuid4().hex}')}"
     try:
         yield name
@@ -93,11 +93,11 @@ def staging_table(connection: duck.Connection) -> Iterator[str]:
 
 
 Way: TypeAlias = tuple[int, int | None, int | None]
-"""What rows have in common: their step, their shard (None for new rows), their place (None if no shard takes them)."""
+"""This is a staged row's step, source shard (None if new) and destination shard (None if no shard accepts it)."""
 
 
 def ways_of(connection: duck.Connection, stage: str) -> list[Way]:
-    """The ways that staged rows take, each once."""
+    """Return the distinct (step, source, destination) triples of the staged rows."""
     found = duck.rows(connection, f"SELECT DISTINCT {STEP}, {SHARD}, {PLACE} FROM {stage}")
     return [(step, shard, place) for step, shard, place in found]
 
@@ -105,9 +105,9 @@ def ways_of(connection: duck.Connection, stage: str) -> list[Way]:
 def apply(
     connections: SessionConnections, change: StagedChange, ways: Sequence[Way], counted: int = 0
 ) -> Result:
-    """Carry the change to the shards. ways: those of all staged rows. Raises errors.Error.
+    """Apply a staged write to the shards. `ways` covers all staged rows. Raises errors.Error.
 
-    counted: rows that count beside those that change.
+    `counted` is added to the reported row count.
     """
     moving = {
         (step, shard, place)
@@ -117,7 +117,7 @@ def apply(
     staying = {place for step, shard, place in ways if place is not None and shard in (None, place)}
     leaving = sorted({shard for _, shard, _ in moving})
     arriving = sorted({(place, step) for step, _, place in moving})
-    # One shard is asked also where no row changes: it knows the columns of RETURNING.
+    # Even if no row changes, one shard runs the statement to supply the columns of RETURNING.
     involved = sorted(staying.union(leaving, (place for place, _ in arriving)) or {change.first_shard})
     carrier = _Carrier(connections.gateway, change)
     with at_position(None):
@@ -131,7 +131,7 @@ def apply(
 
 
 class _Carrier:
-    """Runs a change's operations on the shards, and adds up what they gave."""
+    """A `_Carrier` runs a staged write's operations on the shards, and collects their results."""
 
     def __init__(self, connection: duck.Connection, change: StagedChange) -> None:
         self.results: list[Result] = []
@@ -139,7 +139,7 @@ class _Carrier:
         self._change = change
 
     def leave(self, shard: int) -> None:
-        """Take away the rows that belong elsewhere."""
+        """Delete the rows that move to another shard."""
         change = self._change
         own = f"{SHARD} = {shard} AND {PLACE} <> {shard}"
         old = change.identity.staged
@@ -159,7 +159,7 @@ class _Carrier:
         self._run(shard, own, columns, lambda source: _stay_sql(change, shard, source), change.returning)
 
     def arrive(self, shard: int, step: Step) -> None:
-        """Insert the rows that come from other shards: for the user they were updated."""
+        """Insert the rows that move in from other shards, and report them as updated."""
         change = self._change
         own = f"{STEP} = {step.number} AND {PLACE} = {shard} AND {SHARD} <> {shard}"
         columns = [
@@ -180,10 +180,10 @@ class _Carrier:
         statement: Callable[[str], str],
         returning: Sequence[Piece] | None = None,
     ) -> None:
-        """Run a statement on a shard of the table.
+        """Run a statement on one shard of the table.
 
-        own: a condition on the staged rows that it is fed with. columns: (name, type) of what it needs of them.
-        statement: its text, for the relation with these rows. returning: None if its rows do not count.
+        It reads the staged rows that satisfy `own`, with the (name, type) pairs in `columns`. `statement` builds its
+        SQL from the name of that input. If `returning` is None, its rows are not counted.
         """
         change = self._change
         query = f"SELECT {', '.join(name for name, _ in columns)} FROM {change.stage} WHERE {own}"
@@ -205,7 +205,7 @@ class _Carrier:
 
 
 def _joined(change: StagedChange, shard: int, source: str) -> tuple[str, str, str]:
-    """The target with its alias, the staged rows with theirs, and the condition that joins them."""
+    """Return the aliased target, the aliased staged rows, and their join condition."""
     steps = [str(step.number) for step in change.steps if step.action is not Action.INSERT]
     changing = f"given.{STEP} IN ({', '.join(steps)})" if steps else "false"
     alias, numbered = quote_identifier(change.alias), change.participant.with_rowid(change.table, shard)
@@ -219,7 +219,10 @@ def _leave_sql(change: StagedChange, shard: int, source: str) -> str:
 
 
 def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
-    """Measured with 100,000 rows of a million: UPDATE takes a third of the time of the MERGE that does the same."""
+    """Return the SQL for the rows that stay on a shard.
+
+    It avoids MERGE where possible: for 100,000 of a million rows, UPDATE takes a third of the time.
+    """
     target, rows, found = _joined(change, shard, source)
     match change.verb:
         case "UPDATE":
@@ -263,7 +266,7 @@ def _arrive_sql(change: StagedChange, shard: int, step: Step, source: str) -> st
 
 
 def _as_update(piece: Piece) -> Piece:
-    """A piece of RETURNING in which `merge_action` says that the row was updated."""
+    """Replace `merge_action` with 'UPDATE' in a piece of the RETURNING list."""
     found = (one for one in significant(piece.text) if one.identifier.lower() == "merge_action")
     return Piece(
         edited(piece.text, (Edit(one.start, one.end, quote_string(Action.UPDATE)) for one in found)), None

@@ -1,10 +1,10 @@
-"""Bulk loading by way of a table in the gateway's memory, for types that do not come through Arrow as they were.
+"""This module bulk-loads through a staging table at the gateway, for types that do not survive Arrow unchanged.
 
-Tried with every type of DuckDB: unions lose a NULL member, lists of enums cannot be empty, structs in structs cannot
-be cut, and JSON, BIT and BIGNUM have no kernel to gather them. Rows of such types are written down once with their
-shard numbers, and each shard takes its own.
-It also loads what gives rows back: their order is known here.
-Promises: as `load.py`, but memory holds the rows (DuckDB spills them to disk if it must).
+Unions lose a NULL member, lists of enums cannot be empty, nested structs cannot be sliced, and JSON, BIT and BIGNUM
+have no gather kernel. Such rows are staged once with their shard numbers, and each shard reads its own. Loads with
+RETURNING also take this path, because it knows the order of the rows.
+
+The guarantees are those of `load.py`, except that all rows are held in memory, or spilled by DuckDB.
 """
 
 from __future__ import annotations
@@ -37,26 +37,26 @@ _SAFE = re.compile(
 
 
 def must_be_staged(table: Table) -> bool:
-    """Whether the table has a column whose values Arrow might change, or cannot move."""
+    """Return whether a table has a column whose values Arrow might alter or cannot gather."""
     return not arrow_moves(table.columns)
 
 
 def arrow_moves(columns: Iterable[Column]) -> bool:
-    """Whether Arrow leaves the values of all these as they are, and can pick some of their rows."""
+    """Return whether Arrow preserves the values of all these columns, and can gather their rows."""
     return all(_SAFE.fullmatch(column.type) for column in columns)
 
 
 def load_staged(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
 ) -> Loaded:
-    """Run the job, as `load` does. Raises errors.Error."""
+    """Run a job like `load`, but through a staging table. Raises errors.Error."""
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
     strategy = job.table.strategy
     sql = _dealt_query(job, strategy) if isinstance(strategy, SpreadStrategy) else job.numbered_query()
     try:
         made = f"CREATE OR REPLACE TABLE {stage} AS {sql}"
-        # Once: what it reads may be a stream, which is empty the second time.
+        # Run the query only once, since it may read a stream that would be empty the second time.
         with connections.snapshots.one_moment():
             count_given: int = duck.rows(reader, made, parameters_in(sql, job.parameters))[0][0]
         _check_placed(reader, stage, job)
@@ -88,19 +88,19 @@ def load_staged(
 
 
 def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]:
-    """What tells each row of the input, for `in_order`."""
+    """Return the mark of each input row, for `in_order`."""
     mark = hash_of(job.told_by) if job.told_by else SHARD
     return (found for (found,) in duck.rows(reader, f"SELECT {mark} FROM {stage}{_as_given(job)}"))
 
 
 def _as_given(job: Load) -> str:
-    """ORDER BY for the staged rows: other sessions may have DuckDB read large tables in another order meanwhile."""
+    """Return an ORDER BY that keeps the input order, since another session may have turned off order preservation."""
     is_told = job.returning and "rowid" not in (name.lower() for name in job.columns)
     return " ORDER BY rowid ASC" if is_told else ""
 
 
 def _dealt_query(job: Load, strategy: SpreadStrategy) -> str:
-    """The query with its rows dealt to the shards in turn."""
+    """Return the job's query with round-robin shard numbers."""
     number = f"(system.main.row_number() OVER () - 1 + {job.dealt}) % {strategy.shard_count}"
     return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({job.query}\n)"
 

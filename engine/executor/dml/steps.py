@@ -1,8 +1,7 @@
-"""A statement that is several changes, one after the other: their one transaction, and the rows that they pass on.
+"""This module runs a statement's successive writes in one transaction, and passes rows between them.
 
-Promises: all steps are committed, or none. Each sees what those before it have done. Rows that are passed on have the
-values and types that they have in their table, and are gone when the statement ends.
-Leaves to others: which steps there are (`triggers.py`).
+The steps commit atomically, and each sees the effects of earlier ones. Passed rows keep their exact values and types,
+and are dropped when the statement ends. `triggers.py` decides which steps there are.
 """
 
 from __future__ import annotations
@@ -34,10 +33,10 @@ _numbers = itertools.count(1)
 
 
 class Step(Protocol):
-    """Runs one change of the statement, and fires nothing.
+    """A `Step` runs one write of the statement without firing triggers.
 
-    wants: how the rows of its RETURNING come, if not as the client wants them. old_rows: a table that gets the rows
-    which an UPDATE changes, as they were.
+    `wants` overrides the client's format for the rows of RETURNING. `old_rows` names a table that receives the old
+    versions of updated rows.
     """
 
     def __call__(
@@ -52,9 +51,9 @@ class Step(Protocol):
 
 @contextmanager
 def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
-    """The block runs in the session's transaction or, if it has begun none, in one that ends with the block.
+    """Run the block in the session's transaction or, if there is none, in one that ends with the block.
 
-    That is begun as by BEGIN: the transaction of a single change does not show anybody its own rows. uses: the
+    That one is started as if by BEGIN, because an implicit transaction cannot read its own writes. `uses` returns the
     tables to lock first.
     """
     transactions = context.connections.transactions
@@ -78,14 +77,14 @@ def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
 
 
 def passed_table(context: Context, stack: ExitStack, query: str, parameters: Parameters = None) -> str:
-    """A temporary table with the rows of a query. stack: gets what drops it."""
+    """Create a temporary table from a query and return its name. `stack` drops it."""
     name = _new_name(context, stack)
     duck.execute(context.connections.gateway, f"CREATE TEMP TABLE {name} AS {query}", parameters)
     return name
 
 
 def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
-    """A temporary table with the columns of a table. stack: gets what drops it."""
+    """Create an empty temporary table with the columns of `table` and return its name. `stack` drops it."""
     name = _new_name(context, stack)
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     make_like(context.connections.gateway, name, f"SELECT {columns} FROM {defining_table(table)}")
@@ -95,9 +94,9 @@ def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
 def into(
     context: Context, rows: str, table: Table, head: str, run: Callable[[str, WantsExact], Result]
 ) -> int:
-    """Run a change so that the rows which it writes or deletes are in the table `rows`, too; how many they are.
+    """Run a write, copy the rows that it writes or deletes into the table `rows`, and return their count.
 
-    head: its text, without RETURNING. run: runs that with one. Raises errors.Error.
+    `head` is its SQL without RETURNING, and `run` executes it with one added. Raises errors.Error.
     """
     if not can_be_carried(table.columns, {}):
         raise NotSupportedError(
@@ -122,5 +121,5 @@ def _new_name(context: Context, stack: ExitStack) -> str:
 
 
 def _drop(connection: duck.Connection, name: str) -> None:
-    with suppress(Error):  # The error that has ended the statement is the one to tell.
+    with suppress(Error):  # The error that ended the statement is the one to report.
         duck.drop_table(connection, name)

@@ -1,6 +1,6 @@
-"""Transactions and savepoints around the steps of a compound statement, on whichever node it runs.
+"""This module wraps the steps of a compound statement in transactions and savepoints, on any node.
 
-They are begun and ended by statements, as a client would: so they find their way to the primary.
+It issues SQL statements as a client would, so that they are forwarded to the primary.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from ..context import Context
 
 _SAVEPOINT = "duckraft_trying"
 _MISTAKES = ("42", "3F", "26")
-"""The classes of SQLSTATEs of what DuckDB's parser, binder and catalog find."""
+"""These are the SQLSTATE classes of DuckDB's parser, binder and catalog errors."""
 
 
 @contextmanager
 def as_one(context: Context) -> Iterator[None]:
-    """The statements of the block are one transaction, or parts of the session's. Raises errors.Error."""
+    """Run the block's statements in the session's transaction, or else in a new one. Raises errors.Error."""
     if context.connections.transactions.explicit is not None:
         yield
         return
@@ -36,7 +36,7 @@ def as_one(context: Context) -> Iterator[None]:
 
 @contextmanager
 def trying(context: Context) -> Iterator[None]:
-    """The block runs behind a savepoint, if a transaction is open; a mistake of syntax or names undoes only it."""
+    """Run the block under a savepoint if a transaction is open, so a syntax or name error undoes only the block."""
     transaction = context.connections.transactions.explicit
     if transaction is None or transaction.state is not State.ACTIVE:
         yield

@@ -1,9 +1,8 @@
-"""What a change of data can write: tables, their shards and, if it names few, shard keys. That is what it locks.
+"""This module finds what a DML statement can write, and so must lock: tables, shards and, if few, shard keys.
 
-Promises: nothing is written that is not among the targets; when in doubt there is more. Two changes that could write
-the same row have a shard in common, and a key if both tell theirs. What foreign keys make DuckDB look at counts as
-written.
-Leaves to others: the locks (`transactions`), how the change runs (`dml.py`).
+The targets are a superset of what is written. Two statements that could write the same row share a shard, and also a
+key if both have keys. Rows that DuckDB reads to check foreign keys count as written. `transactions` takes the locks,
+and `dml.py` runs the statement.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from .write_target import WriteTarget
 
 
 class WriteTargets:
-    """Finds the targets of changes; one for all sessions of a database. Safe for threads."""
+    """`WriteTargets` finds the targets of writes for all sessions of a database. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -38,9 +37,9 @@ class WriteTargets:
         self._kept = gateway.shared(KeptKeys)
 
     def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
-        """What a statement can write, the table that it names first; empty for one that is about no table of ours.
+        """Return what a statement can write, its named table first, or nothing if that is not a catalog table.
 
-        The caller keeps definitions from changing. Raises errors.Error for a statement that could not run.
+        The caller must block concurrent DDL. Raises errors.Error if the statement is invalid.
         """
         if statement.kind is StatementKind.TRUNCATE:
             found = [_whole(table) for table in truncated_tables(self._gateway, statement)]
@@ -51,7 +50,7 @@ class WriteTargets:
         return tuple(target for several in targets for target in several)
 
     def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
-        """A target with the keys that the statement can break."""
+        """Add the constraints that the statement can violate to a target."""
         kept = self._kept.of(target.table)
         if not kept:
             return target
@@ -67,7 +66,7 @@ class WriteTargets:
         return replace(target, breaks=breaks, change=change)
 
     def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
-        """A target, and what foreign keys make DuckDB look at."""
+        """Return a target together with the tables that DuckDB reads to check its foreign keys."""
         related = self.related(target.table)
         if not related:
             return (target,)
@@ -75,7 +74,7 @@ class WriteTargets:
         return (whole, *(_beside(table, target.shards) for table in related))
 
     def related(self, table: Table) -> list[Table]:
-        """The tables, besides itself, that a foreign key of DuckDB links to this one, in either direction."""
+        """Return the other tables that a native DuckDB foreign key links to `table`, in either direction."""
         if table.is_distributed:
             return []
         catalog = self._gateway.catalog
@@ -126,7 +125,7 @@ def _of_change(gateway: Gateway, statement: Statement, parameters: Parameters) -
     keys = None if pinned is None else pinned.keys(parameters)
     if planned.places_rows and keys is None:
         return _whole(table)
-    # Where no shard can have such a row, one is asked all the same.
+    # If no shard can match, one still runs the statement.
     shards = {table.placements[shard] for shard in planned.routes[0].shards or (0,)}
     if planned.places_rows:
         shards.update(shard for shard, _ in keys or ())
@@ -138,13 +137,12 @@ def _whole(table: Table) -> WriteTarget:
 
 
 def _beside(table: Table, shards: tuple[int, ...]) -> WriteTarget:
-    """All rows of a table on the shards that it has in common with another one."""
+    """Return a target for all rows of `table` on those of `shards` that store it."""
     return WriteTarget(table, tuple(shard for shard in shards if shard in table.placements))
 
 
 def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, str]]]:
-    """For each table with a foreign key, and each that one refers to: the others that it is linked to, by their keys in
-    the catalog."""
+    """Map each table's catalog key to those of the tables that native foreign keys link it to, in either direction."""
     if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:
         return {}  # DuckDB links only legacy tables, and listing its constraints visits every table of every shard.
     with gateway.asking(about_rows=False) as connection:

@@ -1,8 +1,8 @@
-"""Temporary tables and views that hide a table of the database: in their session, the name alone means them.
+"""This module handles temporary tables and views that shadow a permanent table in their session.
 
-They live in the session's connection to the gateway. A statement that may mean one of them runs there as it stands,
-where DuckDB finds temporary ones first and every other table as a view over its shards. That is right for every query;
-of a change, only the target may be hidden.
+They live in the session's gateway connection. A statement that may refer to one runs there unchanged, since DuckDB
+finds temporary objects first and every other table as a view over its shards. That is correct for any query, but for a
+write only if its target is the temporary table.
 """
 
 from __future__ import annotations
@@ -46,12 +46,13 @@ _ANALYSED = frozenset(
         StatementKind.ROW_LOCKS,
     }
 )
-"""What is planned by the names in the text; all other statements leave it to DuckDB what a name means."""
+"""duckraft plans these statements by the names in their text. For all others, DuckDB resolves the names."""
 
 
 def note_temporaries(context: Context) -> None:
-    """Remember the names of the session's temporary tables and views, after a statement that may have changed them."""
-    context.temporaries = frozenset()  # Should asking fail, a name means what it does without them.
+    """Record the names of the session's temporary tables and views, after a statement that may have changed them."""
+    # If the query fails, names resolve as if there were no temporary objects.
+    context.temporaries = frozenset()
     with interruption.undisturbed():
         found = duck.rows(
             context.connections.gateway,
@@ -63,13 +64,13 @@ def note_temporaries(context: Context) -> None:
 
 
 def keep_up(context: Context) -> None:
-    """Note them anew where they were noted in a transaction that has ended: DuckDB may have undone what it did."""
+    """Reread the temporary names if the transaction that recorded them has ended, since it may have rolled back."""
     if context.noted_in is not None and context.noted_in is not context.connections.transactions.explicit:
         note_temporaries(context)
 
 
 def hides(context: Context, sql: str) -> bool:
-    """Whether a name in the statement may mean a temporary table or view in the place of a table of the database."""
+    """Return whether a name in the statement may refer to a temporary object that shadows a permanent table."""
     catalog = context.gateway.catalog
     tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
     hidden = context.temporaries & tables
@@ -81,8 +82,10 @@ def hides(context: Context, sql: str) -> bool:
 
 
 def spelled_out(context: Context, statement: Statement) -> Statement | None:
-    """An UPDATE, DELETE or MERGE of a table of the database, with the temporary ones that it reads named in full: no
-    shard takes them for its own then. None for every other statement."""
+    """Qualify the temporary tables that an UPDATE, DELETE or MERGE of a permanent table reads.
+
+    No shard then mistakes them for its own tables. Return None for any other statement.
+    """
     sql = statement.text
     if statement.kind not in ROW_WRITES & _ANALYSED or is_about_temporary(context, statement):
         return None
@@ -94,9 +97,9 @@ def spelled_out(context: Context, statement: Statement) -> Statement | None:
 
 
 def check_names_no_temporary(context: Context, statement: Statement) -> None:
-    """Raise NotSupportedError for a lasting view or macro over a relation that means another one in this session."""
+    """Raise NotSupportedError for a permanent view or macro that uses a relation shadowed in this session."""
     if statement.object_kind == "TRIGGER":
-        return  # Its body is looked at whenever it fires.
+        return  # A trigger's body is checked whenever it fires.
     schema, last = context.gateway.schema_and_name(statement.name)
     definition = Definition(statement.definition_kind, schema, last, statement.text)
     with context.gateway.asking(about_rows=False) as connection:
@@ -115,8 +118,7 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
 
 
 def check_leaves_tables(context: Context, statement: Statement) -> None:
-    """Raise NotSupportedError for a temporary macro that a table's defaults, checks or generated columns would call in
-    the place of their own."""
+    """Raise NotSupportedError if a temporary macro would shadow one used by a default, check or generated column."""
     if statement.object_kind not in ("MACRO", "FUNCTION"):
         return
     name = statement.name[-1]
@@ -133,7 +135,7 @@ def check_leaves_tables(context: Context, statement: Statement) -> None:
 
 
 def is_about_temporary(context: Context, statement: Statement) -> bool:
-    """Whether what a statement changes or drops is one of the session's temporary tables or views."""
+    """Return whether a statement's target is one of the session's temporary tables or views."""
     target = statement.target
     return target is not None and (
         (len(target) == 1 and folded(target[0]) in context.temporaries) or target[0].lower() == "temp"
@@ -141,7 +143,7 @@ def is_about_temporary(context: Context, statement: Statement) -> bool:
 
 
 def note_change(context: Context, statement: Statement) -> None:
-    """Tell the open transaction if a change is of a temporary or an attached table. Raises errors.Error."""
+    """Record a write to a temporary or attached table in the open transaction. Raises errors.Error."""
     connections = context.connections
     has_any = context.temporaries or context.gateway.has_foreign_functions
     if not has_any or connections.transactions.explicit is None or (name := statement.target) is None:
@@ -153,7 +155,7 @@ def note_change(context: Context, statement: Statement) -> None:
 
 
 def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement for which `hides` says yes; None if it means the same without. Raises errors.Error."""
+    """Run a statement for which `hides` is true, or return None if the usual path is correct. Raises errors.Error."""
     sql = statement.text
     connection = context.connections.gateway
     fill_system_tables(context.gateway, sql)
@@ -186,7 +188,7 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
 
 
 def unclear() -> NotSupportedError:
-    """That a statement is planned by names of which a temporary table has taken one."""
+    """Return the error for a statement that cannot be planned because a temporary table shadows one of its names."""
     return NotSupportedError(
         "a temporary table has the same name as a permanent table used in this statement",
         hint="Rename the temporary table with ALTER TABLE … RENAME TO.",
@@ -194,7 +196,7 @@ def unclear() -> NotSupportedError:
 
 
 def _takes_no_locks(statement: Statement) -> bool:
-    """Whether a statement that may be a query with locks is one without."""
+    """Return whether a statement that was classified as possibly locking is a plain query."""
     if statement.kind is StatementKind.ROW_LOCKS:
         return statement.row_locks is None
     return statement.kind is StatementKind.ADVISORY and statement.advisory is None

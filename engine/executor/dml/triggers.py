@@ -1,9 +1,10 @@
-"""A change in steps: the triggers before it, the change itself, the triggers after it; and the changes inside a WITH.
+"""This module runs a write in steps: BEFORE triggers, the write and AFTER triggers. It also runs DML inside WITH.
 
-Each step is a change like any other, with its own locks, path and entries in the logs, and all are one transaction.
-Promises: a trigger fires once for a statement, however many shards that changes; those of one timing by their names.
-What DuckDB refuses on a table with triggers is refused.
-Leaves to others: the transaction and the rows between steps (`steps.py`), bodies FOR EACH ROW (`row_triggers.py`).
+Each step is an ordinary write with its own locks, execution path and WAL entries, and all share one transaction. A
+trigger fires once per statement, however many shards are written. Triggers of the same timing fire in name order.
+Whatever DuckDB rejects on a table with triggers is rejected too.
+
+`steps.py` manages the transaction and the rows between steps, and `row_triggers.py` rewrites FOR EACH ROW bodies.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ from .temporary import hides, is_about_temporary, unclear
 
 
 def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
-    """Run a change with its triggers. Raises errors.Error; then its transaction has failed."""
+    """Run a write with its triggers. Raises errors.Error, which aborts its transaction."""
     with one_transaction(context, partial(uses_of, context, statement)), ExitStack() as stack:
         check_parameters(statement.numbered.text, parameters)
         return _Steps(context, step, stack).change(statement, parameters)
@@ -54,15 +55,15 @@ def run_within(
     step: Step,
     run: Callable[[Statement, Parameters], Result],
 ) -> Result:
-    """Run the changes in a statement's WITH, and then the rest of it by `run`. Raises errors.Error."""
+    """Run the DML in a statement's WITH clause, and then the remainder with `run`. Raises errors.Error."""
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
         raise NotSupportedError(
             "EXPLAIN is not supported for a statement with a data-modifying WITH clause",
             hint="Run EXPLAIN on each statement separately.",
         )
-    if hides(context, statement.text):  # The steps are planned by the names of the database's tables.
+    if hides(context, statement.text):  # The steps are planned by the names of the permanent tables.
         raise unclear()
-    if statement.kind is not StatementKind.CREATE_TABLE:  # Which may have clauses of ours.
+    if statement.kind is not StatementKind.CREATE_TABLE:  # It may have clauses that DuckDB cannot parse.
         duck.parse(context.connections.gateway, statement.text)
     text = statement.numbered.text
     check_parameters(text, parameters)
@@ -71,17 +72,19 @@ def run_within(
         ExitStack() as stack,
         at_position(None),
     ):
-        if statement.kind is not StatementKind.CREATE_TABLE:  # Before a definition all must be checked.
+        # All constraints must be checked before DDL runs.
+        if statement.kind is not StatementKind.CREATE_TABLE:
             stack.enter_context(working(context.connections.transactions))
         rest = _Steps(context, step, stack).without_changes(text, parameters)
         result = run(Statement(rest), parameters_in(rest, parameters))
-        result.complete(context.gateway.scratch.path)  # An error in its last row must undo the changes, too.
+        # An error in the last row must roll back the writes too.
+        result.complete(context.gateway.scratch.path)
         return result
 
 
 @dataclass(frozen=True, slots=True)
 class _Steps:
-    """Those of one statement. stack: gets what is to be dropped at its end. chain: the triggers that are firing."""
+    """`_Steps` runs the steps of one statement. `stack` collects cleanups, and `chain` has the firing triggers."""
 
     context: Context
     step: Step
@@ -89,7 +92,7 @@ class _Steps:
     chain: tuple[Trigger, ...] = ()
 
     def change(self, statement: Statement, parameters: Parameters) -> Result:
-        """Run a change with its triggers."""
+        """Run a write with its triggers."""
         events = self._begin(statement)
         if not any(event.passes_rows or is_returned_here(self.context, event) for event in events):
             result = self.step(self.context, statement, parameters)
@@ -111,7 +114,7 @@ class _Steps:
         return exactly(Result(columns, tag, rows=found, rowcount=count))
 
     def without_changes(self, text: str, parameters: Parameters) -> str:
-        """Run the changes in the WITH of a numbered text: the text with what they have given in their places."""
+        """Run the DML in the WITH clause of numbered SQL, and return the SQL with the results in its place."""
         if not all(one.is_at_top for one in changes_within(text)):
             raise ProgrammingError(
                 "WITH clause containing a data-modifying statement must be at the top level",
@@ -135,18 +138,18 @@ class _Steps:
         return text
 
     def _computed(self, query: str, parameters: Parameters) -> str:
-        """A table with the rows of a query, as the transaction sees them now."""
+        """Materialize a query as the transaction now sees it, and return the table's name."""
         context, used = self.context, parameters_in(query, parameters)
         rows = passed_table(context, self.stack, f"FROM ({with_rowids(context, query)}) LIMIT 0", used)
         self.step(context, Statement(f"INSERT INTO {rows} {query}"), used).close()
         return rows
 
     def _given(self, statement: Statement, parameters: Parameters) -> str:
-        """Run a change: a table with the rows of its RETURNING or, without one, with how many it has changed."""
+        """Run a write, and return the name of a table with its RETURNING rows, or else its row count."""
         context = self.context
         events = [] if is_about_temporary(context, statement) else events_of(context.gateway, statement)
         if not events:
-            # DuckDB changes such a table itself, or says that there is none.
+            # DuckDB writes a non-catalog table itself, or reports that it does not exist.
             if (remote := context.connections.remote) is not None:
                 statement, parameters = self.stack.enter_context(remote.fetching(statement, parameters, None))
             query = f"WITH duckraft_changed AS ({statement.text}\n) FROM duckraft_changed"
@@ -161,7 +164,7 @@ class _Steps:
         return passed_table(context, self.stack, query, parameters_in(query, parameters))
 
     def _begin(self, statement: Statement) -> list[Event]:
-        """Fire the triggers that come before a change."""
+        """Fire a write's BEFORE triggers and return its events."""
         events = [self._in_chain(event) for event in events_of(self.context.gateway, statement)]
         for event in events:
             event.check(self.chain)
@@ -169,7 +172,7 @@ class _Steps:
         return events
 
     def _in_chain(self, event: Event) -> Event:
-        """As in DuckDB, a chain that comes back to a table by another event fires nothing more there."""
+        """Drop an event's triggers if the chain has returned to their table through another event, as DuckDB does."""
         is_back = any(one.table[1:] == event.table.key for one in self.chain)
         if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
             return event
@@ -180,13 +183,13 @@ class _Steps:
         return replace(event, triggers=())
 
     def _passing(self, event: Event, parameters: Parameters) -> tuple[str, int]:
-        """Run a change and the triggers after it: a table with the rows that it has written or deleted; their count."""
+        """Run a write and its AFTER triggers. Return a table of the written or deleted rows, and their count."""
         old, rows, count = self._noting(event, parameters)
         self._fire(event, "AFTER", old, rows)
         return rows, count
 
     def _noting(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
-        """Run a change: the tables with its rows as they were, and as they are; their count."""
+        """Run a write, and return the tables of its old and new rows, and their count."""
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
@@ -207,12 +210,13 @@ class _Steps:
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
         noted = [self._noting(event, None) if event.passes_rows else ("", "", 0) for event in events]
         count = sum(one for *_, one in noted) + self.step(self.context, statement, None).rowcount
-        for event, (old, rows, _) in zip(events, noted, strict=True):  # Last: what they insert stays.
+        # Fire these last, so that the rows which they insert are not truncated.
+        for event, (old, rows, _) in zip(events, noted, strict=True):
             self._fire(event, "AFTER", old, rows)
         return Result((), "TRUNCATE", rowcount=count)
 
     def _fire(self, event: Event, timing: str, old: str = "", new: str = "") -> None:
-        """Run the bodies of the triggers of one timing. old, new: the tables with the rows of the change."""
+        """Run the bodies of the triggers with this timing. `old` and `new` name the transition tables."""
         for trigger in event.triggers:
             if trigger.parts.timing != timing:
                 continue

@@ -1,4 +1,4 @@
-"""Rows that a client has uploaded, as a table that one statement reads."""
+"""This module exposes the rows that a client has uploaded as a table for one statement."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 
 def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
-    """What `run` returns, while there are `rows` to read, once, as the table HANDED_IN. Raises errors.Error."""
-    keep_up(context)  # Before these rows are there, which DuckDB lists as a temporary view.
+    """Call `run` while `rows` can be read, once, as the table HANDED_IN. Raises errors.Error."""
+    keep_up(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
         connections.handed_rows = handed = HandedRows(
@@ -32,7 +32,7 @@ def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Re
             raise handed.refusal or error from None
         finally:
             connections.handed_rows = None
-        if not result.keep(BATCH_ROWS):  # A query reads them for as long as its own rows come.
+        if not result.keep(BATCH_ROWS):  # A streaming query would keep reading the uploaded rows.
             result.move(context.gateway.scratch.path)
         result.check()
         result.runs_again = False

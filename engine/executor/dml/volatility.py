@@ -1,7 +1,7 @@
-"""Volatile and stable functions, whose values would differ between shards.
+"""This module recognizes volatile and stable functions, whose values would differ between shards.
 
-Promises: every function of DuckDB whose stability is not CONSISTENT is among them (a test compares), and the words that
-stand for calls of such a function.
+It lists every DuckDB function whose stability is not CONSISTENT, which a test verifies, and the keywords that call such
+a function.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ _FUNCTIONS = frozenset(
 
 
 def calls_unsteady_function(sql: str) -> bool:
-    """Whether a text may call one of them. True too often rather than too seldom: a column may be called so."""
+    """Return whether SQL may call a volatile or stable function. A column of the same name also matches."""
     return not identifiers(sql).isdisjoint(_FUNCTIONS)
 
 
@@ -67,12 +67,12 @@ _WORDS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALT
 
 
 def is_value_word(word: str) -> bool:
-    """Whether a word calls one of them without parentheses."""
+    """Return whether a keyword calls a stable function without parentheses."""
     return word.upper() in _WORDS
 
 
 def unsteady_call(lexemes: Sequence[Lexeme]) -> Lexeme | None:
-    """The first lexeme that calls one of them for certain."""
+    """Return the first lexeme that certainly calls a volatile or stable function, or None."""
     for index, lexeme in enumerate(lexemes):
         called = index + 1 < len(lexemes) and lexemes[index + 1].text == "("
         if called and lexeme.identifier.lower() in _FUNCTIONS and lexeme.kind is not Kind.STRING:

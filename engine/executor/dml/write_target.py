@@ -1,7 +1,4 @@
-"""What a change writes, as far as it is known before it runs: what its transaction locks.
-
-Leaves to others: finding it (`targets.py`).
-"""
+"""This module describes what a write can touch, and so must lock before it runs. `targets.py` computes that."""
 
 from __future__ import annotations
 
@@ -14,11 +11,11 @@ _NO_KEYS, _NO_CHANGE = TableKeys(), RowChange()
 
 @dataclass(frozen=True, slots=True)
 class WriteTarget(LockedRows):
-    """The rows of a table that a statement can read or write.
+    """A `WriteTarget` covers the rows of a table that a statement can read or write.
 
-    turn: the placement that takes the rows, if they are `DealtRows`. breaks: the constraints that duckraft enforces and
-    the statement can violate; if there are any, change: what it does. reads_tables: False if it is a batch that needs
-    no snapshot.
+    `turn` is the placement chosen by round robin for `DealtRows`. `breaks` has the constraints that duckraft enforces
+    and the statement can violate. If there are any, `change` says what the statement does. `reads_tables` is False for
+    a batch that needs no snapshot.
     """
 
     turn: int | None = None

@@ -1,4 +1,4 @@
-"""The work that DML does for the unique and foreign keys that duckraft enforces itself.
+"""This package applies the unique and foreign keys that duckraft enforces itself to DML.
 
 `differences.py` finds the values that were added and removed, and `renewals.py` maps old values to new ones. Foreign
 key actions run as ordinary statements (`actions.py`). `lock_scope.py` finds the rows that a unique key identifies, so

@@ -1,8 +1,8 @@
-"""CASCADE, SET NULL and SET DEFAULT: what becomes of the rows that refer to one that is gone, or has another key.
+"""This module builds the foreign key actions CASCADE, SET NULL and SET DEFAULT.
 
-Each is an ordinary statement on the child, so that its rows may move, its own keys are kept and its triggers fire.
-Promises: if the rows are few, they alone are locked.
-Leaves to others: the locks that keep new such rows away, which the caller holds (`enforcement.py`).
+Each is an ordinary statement on the child table, so its rows can move between shards, its own constraints are enforced
+and its triggers fire. If few rows are affected, only those are locked. The caller holds the locks that prevent new
+references (`enforcement.py`).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _OLD = '"duckraft referred"'
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """verb: as the foreign key says it. values: the parent's old ones; each with its new one, if it was not deleted."""
+    """An `Action` applies a foreign key's `verb`. `values` maps old parent keys to new ones, or to None if deleted."""
 
     link: Link
     verb: str
@@ -31,9 +31,9 @@ class Action:
     def statement(
         self, finder: Finder, targets: Callable[[Statement, Parameters], Collection[WriteTarget]]
     ) -> tuple[Statement, Parameters] | None:
-        """What does it; None if no row refers to the values. targets: tells what a statement locks.
+        """Return the statement and parameters for the action, or None if no row references the values.
 
-        Raises errors.Error.
+        `targets` returns what a statement locks. Raises errors.Error.
         """
         table = self.link.child.table
         if len(self.values) > FEW:
@@ -42,14 +42,14 @@ class Action:
         while (rows := self._referring(finder)) and not rows <= locked:
             if not table.shard_key or len(rows) > MOST_KEYS or any(None in row for row in rows):
                 return self._written(None)
-            # Until they are locked, others may give their references to other rows.
+            # Until the rows are locked, other transactions may move the references to other rows.
             locked |= rows
             for target in targets(*self._written(locked)):
                 finder.participant(target.table).lock(target)
         return self._written(rows) if rows else None
 
     def _referring(self, finder: Finder) -> set[Value]:
-        """The shard keys of rows that refer to the values; more than `MOST_KEYS` stand for many."""
+        """Return the shard keys of the referencing rows. A result larger than `MOST_KEYS` may be incomplete."""
         child = self.link.child
         texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
@@ -58,7 +58,7 @@ class Action:
         return set(finder.rows(child.table, queries, parameters))
 
     def _written(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
-        """rows: the shard keys of all that it changes, if they are known."""
+        """Build the statement. `rows` has the shard keys of all affected rows, or is None if they are unknown."""
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
         is_few = len(self.values) <= FEW
@@ -78,11 +78,11 @@ class Action:
 
     @property
     def _renewed(self) -> dict[Value, tuple[str | None, ...]]:
-        """The new values that the child gets."""
+        """Return the new key values that cascade to the child, by old value."""
         return {old: new for old, new in self.values.items() if new is not None and self.verb == "CASCADE"}
 
     def _listed(self, parameters: list[object]) -> tuple[str, str, list[str]]:
-        """No other relation, the condition for the rows, and SQL for their new values. parameters: gets all values."""
+        """Return an empty source, the row condition and SQL for the new values. Append the values to `parameters`."""
         child = self.link.child
 
         def given(at: int, text: str | None) -> str:
@@ -97,7 +97,7 @@ class Action:
         return "", child.among(self.values, parameters), news
 
     def _joined(self, parameters: list[object]) -> tuple[str, str, list[str]]:
-        """The same for many values, which are a relation."""
+        """Return the same parts as `_listed`, but with the many values as a source relation."""
         child = self.link.child
         columns: list[str] = []
 

@@ -1,4 +1,4 @@
-"""DML in a form that DuckDB can bind, to describe or prepare it.
+"""This module rewrites DML into a form that DuckDB can bind, to describe or prepare it.
 
 A shard lacks the keys that duckraft enforces itself. A distributed table has no shard here and its name is a view, so
 its empty stand-in becomes the target.
@@ -15,10 +15,10 @@ from ...context import Context
 
 
 def bindable(context: Context, sql: str, kind: StatementKind) -> str:
-    """A text with the same parameters and result, which is not to be run. Raises ProgrammingError."""
+    """Return bindable SQL with the same parameters and result, which must not be run. Raises ProgrammingError."""
     gateway = context.gateway
     if kind is StatementKind.INSERT and gateway.placed.tables:
-        from .conflicts import as_bindable  # Late: it needs the planner.
+        from .conflicts import as_bindable  # Imported lazily: it needs the planner.
 
         if (resolved := as_bindable(gateway, sql)) != sql:
             return resolved

@@ -1,8 +1,9 @@
-"""INSERT … ON CONFLICT about unique keys that duckraft keeps: no shard can tell whether a row is in conflict.
+"""This module handles ON CONFLICT for unique keys that duckraft enforces, whose conflicts no shard can detect.
 
-Such a statement has its table alone. Its rows are staged at the gateway; those that are to be left out are deleted
-there, and DO UPDATE becomes a MERGE (`conflict.py`).
-Promises: what PostgreSQL does: rows count in their order, and one that is left out keeps no other away.
+Such a statement locks its table exclusively, unless `lock_scope.py` can narrow that to rows. Its rows are staged at the
+gateway, where those to skip are deleted. DO UPDATE becomes a MERGE (`conflict.py`).
+
+As in PostgreSQL, rows are considered in order, and a skipped row does not block a later one.
 """
 
 from __future__ import annotations
@@ -40,9 +41,9 @@ _CASTS_TO_TEXT = [
 
 
 def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
-    """The keys by which rows of an INSERT are in conflict, if duckraft keeps one, or it is named; else none.
+    """Return an INSERT's arbiter keys if duckraft enforces one, or if one is given by name or expression.
 
-    Raises ProgrammingError.
+    Otherwise the result is empty. Raises ProgrammingError.
     """
     if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
@@ -82,9 +83,9 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
 
 
 def as_bindable(gateway: Gateway, sql: str) -> str:
-    """A change in which a shard finds the same names, types and result, though it has not the key of its ON CONFLICT.
+    """Rewrite an upsert so that a shard without its arbiter key binds the same names, types and result.
 
-    It is not to be run. Raises ProgrammingError.
+    The returned SQL must not be run. Raises ProgrammingError.
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
     table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
@@ -110,7 +111,7 @@ def without_conflicts(
     parts: InsertParts,
     rows: str,
 ) -> InsertParts:
-    """Delete the staged rows that DO NOTHING leaves out; gives the INSERT for the others. Raises errors.Error."""
+    """Delete the staged rows that DO NOTHING skips, and return the INSERT for the rest. Raises errors.Error."""
     connection, table = connections.gateway, view_name(keys[0].table)
     with staging_table(connection) as numbers:
         for key in keys:
@@ -127,13 +128,13 @@ def without_conflicts(
 
 
 def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> int:
-    """Delete the staged rows that have a value of one before them which stays; how many. Raises errors.Error."""
+    """Delete the staged rows that conflict with an earlier surviving row, and count them. Raises errors.Error."""
     firsts = ", ".join(
         f"CASE WHEN {key.present} THEN system.main.min(rowid) OVER (PARTITION BY {', '.join(key.texts)})"
         f" ELSE rowid END"
         for key in keys
     )
-    # A row that is the first by all keys stays for certain. Those behind it go, and then others are the first.
+    # A row that comes first for every key survives. Deleting its duplicates makes other rows first, so repeat.
     sql = (
         f"WITH known AS (SELECT rowid AS number, [{firsts}] AS firsts FROM {rows}),"
         " staying AS (SELECT number FROM known WHERE system.main.list_min(firsts) = number)"
@@ -176,14 +177,14 @@ def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
 
 
 def _is_meant(table: Table, key: UniqueKey, target: IndexClause) -> bool:
-    """Whether the target of an ON CONFLICT names a key; a partial one with its condition."""
+    """Return whether an ON CONFLICT target matches a key, including the condition of a partial key."""
     if key.condition and _bare(table, key.condition) != _bare(table, target.condition):
         return False
     return {_bare(table, one) for one in key.parts} == {_bare(table, one) for one in target.parts}
 
 
 def _bare(table: Table, expression: str) -> tuple[str, ...]:
-    """Returns the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
+    """Return the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
 
     pg_dump writes such a cast for each use of a varchar column.
     """

@@ -1,9 +1,8 @@
-"""Which values of keys a statement has brought to a table, and which it has taken away.
+"""This module finds the key values that a statement has added to a table or removed from it.
 
-DuckDB tells neither. Inserted rows are known by their numbers; for any other change the values of the rows that it has
-locked are read before it and behind it. Each shard counts by itself: a row that has moved has gone, and come.
-Promises: a value that stays where it is, as in an UPDATE that sets what was there, is not told.
-Leaves to others: what follows from it (`enforcement.py`).
+DuckDB reports neither. Inserted rows are recognized by their rowids. For other writes, the locked rows are read before
+and after the statement. Shards are compared separately, so a moved row counts as both removed and added. An unchanged
+value is not reported, even if an UPDATE assigned it. `enforcement.py` acts on the result.
 """
 
 from __future__ import annotations
@@ -25,16 +24,16 @@ from ....types import quote_identifier
 from ..write_target import WriteTarget
 
 Placed = tuple[int, Value]
-"""A shard of the table, and the value of a row there."""
+"""This type pairs a shard of the table with the key value of a row on it."""
 
 _MOST_READ = 4 * FEW
-"""Up to so many rows are compared in Python."""
+"""Up to this many rows are compared in Python."""
 
 
 class Difference:
-    """That of one statement: made before it, told of its end by `finish`, asked behind that.
+    """A `Difference` is created before a statement, notified with `finish` after it, and then queried.
 
-    stack: gets what has to be closed then. Raises errors.Error.
+    `stack` collects its cleanups. Raises errors.Error.
     """
 
     def __init__(
@@ -51,7 +50,7 @@ class Difference:
         self._texts = list(dict.fromkeys(text for key in keys for text in key.texts))
         shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
         self.newer = finder.participant(table).marks(table, shards) if only_inserts else None
-        """If the statement only inserts, by shard the mark after which its rows come."""
+        """If the statement only inserts, this maps each shard to the mark after which the new rows begin."""
         region = None if only_inserts or target.keys is None else rows_with(table, target.keys)
         self._queries = {
             shard: Scan(
@@ -66,7 +65,7 @@ class Difference:
             self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
 
     def finish(self, rows: int) -> None:
-        """The statement has run, and changed so many rows."""
+        """Capture the state after the statement, which has changed `rows` rows."""
         if self._before is None:
             self._relations.append(self._gathering.relation(self._table, self._queries))
         elif self.newer is not None:
@@ -78,7 +77,7 @@ class Difference:
             self._after = self._read(self._queries)
 
     def come(self, key: Key) -> tuple[Placed, ...] | None:
-        """The values that have come, once for each row; None if they are more than `FEW`."""
+        """Return the added values, once per row, or None if there are more than `FEW`."""
         if self._before is None:
             found = self._except(key, *reversed(self._relations), limit=FEW + 1)
         elif self._after is None:
@@ -88,17 +87,17 @@ class Difference:
         return tuple(found) if len(found) <= FEW else None
 
     def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
-        """The values that have left their shard; None if they are more than `FEW`, unless all are wanted."""
+        """Return the values that left their shard, or None if there are more than `FEW` and not all are wanted."""
         if self._before is None:
             found = self._except(key, *self._relations, limit=None if are_all_wanted else FEW + 1)
-        elif self._after is None:  # A statement that inserts, too. Any may be gone.
+        elif self._after is None:  # The statement also inserted, so any value may be gone.
             found = list(self._counted(key, self._before))
         else:
             found = list(self._counted(key, self._before) - self._counted(key, self._after))
         return frozenset(value for _, value in found) if are_all_wanted or len(found) <= FEW else None
 
     def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
-        """Their rows; None if these are many."""
+        """Return the rows of the scans, or None if there are too many."""
         limited = {
             shard: replace(one, condition=f"{one.condition} LIMIT {_MOST_READ + 1}")
             for shard, one in scans.items()
@@ -112,7 +111,7 @@ class Difference:
         return Counter(one for one in placed if None not in one[1])
 
     def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[Placed]:
-        """The values that one relation has more often than the other."""
+        """Return the values that occur more often in `one` than in `other`."""
         names = [f"v{self._texts.index(text)}" for text in key.texts]
         select = f"SELECT shard, {', '.join(names)} FROM {{}} WHERE {' AND '.join(f'{n} IS NOT NULL' for n in names)}"
         query = f"{select.format(one)} EXCEPT ALL {select.format(other)} LIMIT {limit or 'ALL'}"
@@ -120,7 +119,7 @@ class Difference:
 
 
 def rows_with(table: Table, keys: Iterable[PinnedKey]) -> str | None:
-    """The condition for the rows that have these shard keys; None if it cannot be written."""
+    """Return an SQL condition for the rows with these shard keys, or None if it cannot be expressed."""
     kinds = types_of(table.strategy.key)
     names = [
         kind.comparable_sql(quote_identifier(name)) for kind, name in zip(kinds, table.shard_key, strict=True)

@@ -1,9 +1,10 @@
-"""A write under constraints that span shards: it runs, then its foreign key actions, then all checks.
+"""This module enforces cross-shard constraints: it runs a write, then its foreign key actions, then all checks.
 
-Promises: checks come last, so that rows which several keys take away in turn are no orphans in between. A chain of
-rows that refer to each other may be of any length.
-Leaves to others: which values have changed (`differences.py`), what keys do (`actions.py`), how they are checked
-(`gateway/constraints/checks.py`).
+Checks come last, so rows that several foreign keys delete in turn are not reported as orphans in between. A chain of
+references may have any length.
+
+`differences.py` finds the changed values, `actions.py` builds the actions, and `gateway/constraints/checks.py` runs the
+checks.
 """
 
 from __future__ import annotations
@@ -34,9 +35,9 @@ Change = Callable[[Context, Statement, Parameters], Result]
 def keeping(
     context: Context, targets: Sequence[WriteTarget], run: Callable[[], Result], change: Change
 ) -> Result:
-    """What `run` gives, which changes these targets; they are locked. Raises errors.Error.
+    """Call `run`, which writes the locked `targets`, enforce their constraints, and return its result.
 
-    change: runs another statement in the same transaction.
+    `change` runs another statement in the same transaction. Raises errors.Error.
     """
     breaking = [target for target in targets if target.breaks]
     if not breaking:
@@ -49,9 +50,9 @@ def keeping(
 
 @contextmanager
 def working(transactions: SessionTransactions, *, has_several: bool = True) -> Iterator[Work]:
-    """The work of the outermost statement, which is done when that has run.
+    """Yield the queue of actions and checks, which run when the outermost statement ends.
 
-    has_several: whether its transaction, if nobody began it, must be one that several statements can share.
+    `has_several` lets several statements share an implicit transaction.
     """
     keys = transactions.keys
     if keys.work is not None:
@@ -75,7 +76,7 @@ def working(transactions: SessionTransactions, *, has_several: bool = True) -> I
 
 
 class _Keeper:
-    """Runs one statement, and adds to the work what follows from it."""
+    """A `_Keeper` runs one statement, and queues the actions and checks that it requires."""
 
     def __init__(self, context: Context, change: Change, work: Work) -> None:
         self._context = context
@@ -84,7 +85,7 @@ class _Keeper:
         self._finder = Finder(context.gateway, context.connections)
 
     def run(self, targets: Sequence[WriteTarget], run: Callable[[], Result]) -> Result:
-        """Only a TRUNCATE has several targets."""
+        """Run the statement and queue its actions and checks. Only a TRUNCATE has several targets."""
         change, breaks = targets[0].change, targets[0].breaks
         if change.empties:
             result = run()
@@ -138,7 +139,7 @@ class _Keeper:
         verbs = [definition.on_delete] * change.deletes + [definition.on_update] * change.may_set(link.parent)
         values = gone if gone is not None and len(gone) <= FEW else None
         check = LinkCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
-        check.lock()  # Also if the check waits: from now on no row comes that refers to them.
+        check.lock()  # Lock now even if the check is deferred, so that no new row references these values.
         self._work.actions += [partial(self._act, action) for action in actions]
         self._work.checks.append(check)
 
@@ -154,7 +155,7 @@ class _Keeper:
 
 
 def _needs_renewals(link: Link, change: RowChange) -> bool:
-    """Whether it matters, and only the statement itself can tell, which row has lost a value, and how."""
+    """Return whether an action needs per-row old and new keys, which comparing before and after cannot supply."""
     sets = change.renews and change.may_set(link.parent)
     return (sets and link.acts_on_update) or (
         change.deletes and link.acts_on_delete and (sets or change.inserts)

@@ -1,7 +1,7 @@
-"""The keys of a one-row INSERT of a known shape: they are checked before it runs, so that it can take the fast path.
+"""This module checks the constraints of a one-row INSERT in advance, so that it can take the fast path.
 
-Promises: a row is let through only if it breaks no key. Any other takes the path of all changes, which tells why not.
-Leaves to others: the shape (`shapes.py`), the row itself (`small_writes.py`).
+A row is admitted only if it violates no key. Any other takes the general path, which reports the error. `shapes.py`
+caches the shape, and `small_writes.py` inserts the row.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .lock_scope import lock_with_parents
 
 @dataclass(frozen=True, slots=True)
 class InsertedKeys:
-    """What the row gives to each key that it can break."""
+    """`InsertedKeys` holds the row's constants for each constraint that it can violate."""
 
     uniques: tuple[tuple[Unique, Given], ...]
     parents: tuple[tuple[Link, Given], ...]
@@ -31,7 +31,7 @@ class InsertedKeys:
     def of(
         cls, breaks: TableKeys, rows: ListedRows, with_slot: Callable[[Constant], Constant | None]
     ) -> InsertedKeys | None:
-        """None unless all are constants. with_slot: ties one to its place in the statement."""
+        """Collect the key values, or return None unless all are constants. `with_slot` binds one to its position."""
         if any(one.definition.deferrable for one in breaks.uniques) or not all(
             one.by_value for one in breaks.parents
         ):
@@ -54,7 +54,10 @@ class InsertedKeys:
     def admit(
         self, context: Context, target: WriteTarget, parameters: Parameters, literals: Sequence[str]
     ) -> bool:
-        """Lock the row and its values; whether it can be inserted without a check behind it. Raises errors.Error."""
+        """Lock the row and its key values, and return whether it needs no check after the insert.
+
+        Raises errors.Error.
+        """
         finder = Finder(context.gateway, context.connections)
         shard = target.table.placements.index(target.shards[0])
         uniques: list[UniqueCheck] = []

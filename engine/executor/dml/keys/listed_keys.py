@@ -1,7 +1,7 @@
-"""The values that the VALUES list of an INSERT gives to keys, known before it runs.
+"""This module extracts key values from an INSERT's VALUES list before it runs.
 
-They are kept as the places of their constants, so that they can be worked out for each statement of the same shape.
-Promises: what is not certain is told as None.
+It records the positions of the constants, so the values can be recomputed for each statement of the same shape. An
+uncertain result is None.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from ..pinned_keys import MOST_KEYS
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """rows: of each, the constants for the columns of the key."""
+    """A `Given` holds each row's constants for the columns of one key."""
 
     key: Key
     rows: tuple[tuple[Constant, ...], ...]
 
     def values(self, parameters: Parameters, literals: Sequence[str] | None = None) -> list[Value] | None:
-        """Those of the rows that have one."""
+        """Return the key values of the rows that have no NULL in the key, or None if any is uncertain."""
         found: list[Value] = []
         for row in self.rows:
             given = [constant.value(parameters, literals) for constant in row]
@@ -43,7 +43,7 @@ class Given:
 
 
 class ListedRows:
-    """The rows of an INSERT, if it has a short VALUES list. sql: with its parameters numbered."""
+    """`ListedRows` holds the rows of an INSERT, if it has a short VALUES list. `sql` has numbered parameters."""
 
     def __init__(self, gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> None:
         columns = insertable_columns(gateway, table)
@@ -57,7 +57,7 @@ class ListedRows:
         self.values: exp.Values | None = found if is_short else None
 
     def given(self, key: Key) -> Given | None:
-        """What they give to a key; None if that is not all constants."""
+        """Return the rows' values for a key, or None unless all are constants."""
         names = [name.lower() for name in key.columns]
         if self.values is None or key.condition:
             return None

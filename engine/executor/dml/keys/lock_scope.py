@@ -1,9 +1,10 @@
-"""What a write locks before it runs, where constraints allow less than its table or require an order.
+"""This module takes a write's locks where constraints allow less than a table lock, or require a lock order.
 
-A statement that names its rows by a unique key locks these rows, as one does that names them by the shard key. If the
-key has no such row, it locks the value, so that none comes.
-Promises: the statement can write no row that is not locked, also when it is run again from the log.
-Leaves to others: the locks of the values that it changes (`gateway/constraints/checks.py`).
+A statement that selects rows by a unique key locks only those rows, as with the shard key. If no row has the value, the
+value itself is locked, so that none can appear.
+
+The statement cannot write an unlocked row, even when it is replayed from the WAL. `gateway/constraints/checks.py` locks
+the values that it changes.
 """
 
 from __future__ import annotations
@@ -39,10 +40,7 @@ Named = Sequence[tuple[Unique, Collection[Value]]]
 def narrowed(
     context: Context, statement: Statement, parameters: Parameters, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
-    """The targets of a change, with the keys of its rows if unique keys tell them; these are locked by then.
-
-    Raises errors.Error.
-    """
+    """Narrow a write's targets to the rows that unique keys identify, and lock those. Raises errors.Error."""
     if len(targets) != 1 or not (targets[0].table.global_keys or targets[0].table.foreign_keys):
         return targets
     (target,) = targets
@@ -55,10 +53,10 @@ def narrowed(
 
 
 def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkCheck]) -> None:
-    """Lock the rows of an INSERT, and the values to which they refer. Raises errors.Error.
+    """Lock the rows of an INSERT and the parent values that they reference. Raises errors.Error.
 
-    Who has deleted one of these may need the rows of this table for what its foreign key does; who has these rows may
-    be about to delete one. So it waits for either without holding the other.
+    A transaction that has deleted a parent may need these rows for a foreign key action, and one that holds these rows
+    may be about to delete a parent. So this never waits for one lock while holding the other.
     """
     participant = finder.participant(target.table)
     acting = [one for one in links if one.link.acts_on_delete or one.link.acts_on_update]
@@ -96,7 +94,7 @@ def _of_insert(
 def _in_conflict(
     finder: Finder, target: WriteTarget, parts: InsertParts, rows: ListedRows, parameters: Parameters
 ) -> WriteTarget | None:
-    """An INSERT … ON CONFLICT with its own rows and those that they can meet; None if these cannot be told."""
+    """Narrow an upsert's target to its own rows and those that they may conflict with, or return None."""
     table = target.table
     keys = kept_conflict(finder.gateway, table, parts)
     if not keys or rows.values is None or not table.shard_key or moving_conflict(table, parts) is not None:
@@ -131,7 +129,7 @@ def _of_change(
 def _with_rows(
     finder: Finder, target: WriteTarget, named: Named, own: Sequence[PinnedKey]
 ) -> WriteTarget | None:
-    """Lock the rows that have these values, and others besides; the target with their keys, if those can be told."""
+    """Lock the rows with the `named` values, and the keys `own`. Return the narrowed target, or None if unknown."""
     transactions = finder.transactions
     transaction = transactions.open()
     if transaction.isolation is Isolation.REPEATABLE_READ:
@@ -149,7 +147,7 @@ def _with_rows(
         narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True)
         if rows_with(target.table, narrow.keys or ()) is None:
             return None
-        # Until rows are locked, or values that none has, others may give these to other rows: so it looks again.
+        # Until the rows and absent values are locked, other transactions may reassign the values, so read again.
         if not keys <= locked:
             finder.participant(target.table).lock(narrow)
             locked |= keys
@@ -163,7 +161,7 @@ def _with_rows(
 
 
 def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dict[Value, PinnedKey] | None:
-    """By value, what its row is locked by; None if that cannot be told."""
+    """Map each existing value to the lock key of its row, or return None if one cannot be determined."""
     key, table = unique.key, unique.key.table
     if not values:
         return {}

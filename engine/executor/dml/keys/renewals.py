@@ -1,8 +1,7 @@
-"""Which value of a parent has become which other one, and which rows were deleted, by a statement that may do both.
+"""This module maps a parent's old key values to new ones, and finds its deleted keys, for one statement.
 
-The values before and behind it cannot tell: two rows may have swapped theirs. So such a statement is computed at the
-gateway, where each row to change is staged with its old values and its new ones.
-Leaves to others: staging them (`computed_rows.py`), what is done about them (`actions.py`).
+Comparing before and after is not enough, since two rows may have swapped keys. Such a statement is therefore computed
+at the gateway, where `computed_rows.py` stages each row with its old and new values. `actions.py` acts on the result.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from ..staged_change import STEP, Step, value_name
 
 
 class Renewals:
-    """Those of one statement. links: the foreign keys that refer to its table and need to know."""
+    """`Renewals` holds one statement's updated and deleted keys, for the referencing foreign keys in `links`."""
 
     def __init__(self, links: Sequence[Link]) -> None:
         self.links = links
@@ -25,7 +24,7 @@ class Renewals:
         self.renewed: dict[Link, dict[Value, tuple[str | None, ...] | None]] = {link: {} for link in links}
 
     def note(self, connection: duck.Connection, steps: Sequence[Step], stage: str) -> None:
-        """Read them from the staged rows. Raises errors.Error."""
+        """Read the updated and deleted keys from the staged rows. Raises errors.Error."""
         for link in self.links:
             key, count = link.parent, len(link.parent.columns)
             olds = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]

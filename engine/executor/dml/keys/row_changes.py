@@ -1,7 +1,4 @@
-"""What a statement does to the rows of its target, told from its text.
-
-Promises: where that is not certain, more is told.
-"""
+"""This module infers from a statement's text what it may do to its target's rows. In doubt, it assumes more."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ from ....parser.statement import Statement
 
 
 def change_of(statement: Statement) -> RowChange:
-    """That of an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM."""
+    """Return the possible effects of an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM."""
     match statement.kind:
         case StatementKind.COPY_FROM:
             return RowChange(inserts=True)
@@ -32,7 +29,7 @@ def _of_insert(parts: InsertParts | None) -> RowChange:
         return RowChange(inserts=True, sets=None)
     if not parts.resolves or parts.ignores:
         return RowChange(inserts=True)
-    if parts.verb == "INSERT OR REPLACE INTO":  # Its table has one unique key, which stays.
+    if parts.verb == "INSERT OR REPLACE INTO":  # The table has one unique key, which does not change.
         return RowChange(inserts=True, sets=None, renews=False)
     conflict = parse_conflict(parts.tail)
     return RowChange(

@@ -73,7 +73,7 @@ class StatementCompiler(Compiler):
         return Term(term.evaluate, _PARAMETER, term.slot, is_constant=True)
 
     def _passed(self, term: Term, parameter: str) -> Term:
-        """Return an argument as a parameter of a `Signature` takes it."""
+        """Check and convert an argument for a parameter of a `Signature`."""
         if not _fits(term, parameter):
             raise UnsupportedError("an argument needs an implicit cast")
         if term.type == _PARAMETER:
@@ -82,7 +82,7 @@ class StatementCompiler(Compiler):
         return term if convert is None else self._converted(convert, term, parameter)
 
     def _alike(self, nodes: Sequence[exp.Expr]) -> tuple[list[Evaluate], str]:
-        """Compile expressions that must have one type, and return that too."""
+        """Compile expressions that must have the same type, and return them with that type."""
         terms = [*map(self._typed, nodes)]
         kinds = {term.type for term in terms if term.type and term.type != _PARAMETER}
         if kinds == {"UBIGINT", "INTEGER"} and nodes[-1].is_number and len(nodes) == len(kinds):

@@ -1,4 +1,4 @@
-"""Change capture for point statements (`catalog/capture.py`): the old and new rows go into the write sets."""
+"""This module captures the old and new rows of point statements into the write sets (`catalog/capture.py`)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 
 class PointCapture:
-    """That of one table. held: the columns of its `RowLayout`. is_possible: whether they include the captured ones."""
+    """A `PointCapture` captures the writes to one table.
+
+    `held` has the columns of its `RowLayout`, and `is_possible` says whether they include all captured columns.
+    """
 
     def __init__(self, table: Table, held: Sequence[Column], capture: Capture) -> None:
         positions = {one.name: at for at, one in enumerate(held)}
@@ -38,7 +41,7 @@ class PointCapture:
         new: Row | None,
         changed: Collection[int] | None,
     ) -> None:
-        """Capture a write to a shard. changed: the positions that an update sets."""
+        """Capture a write to shard `number`. `changed` has the positions that an update sets."""
         rows = [(weight, row) for weight, row in ((-1, old), (1, new)) if row is not None]
         if self._streamed:
             values = [(weight, *map(row.__getitem__, self._streamed)) for weight, row in rows]

@@ -1,8 +1,7 @@
-"""Compiles the shape of a point statement: a SELECT, UPDATE or DELETE by the whole primary key, or INSERT … VALUES.
+"""This module compiles point statements: SELECT, UPDATE or DELETE by the whole primary key, and INSERT … VALUES.
 
-A SELECT may name several keys, by IN or BETWEEN on one column of the key.
-
-Promises: a clause that is not understood makes the statement unsupported. That DuckDB accepts it is not checked.
+A SELECT may name several keys, by IN or BETWEEN on one column of the key. Any unrecognized clause makes a statement
+unsupported. The compiler does not check that DuckDB accepts the statement.
 """
 
 from __future__ import annotations
@@ -34,12 +33,12 @@ from .values import SIGNED, UnsupportedError, checked
 
 Values = Callable[[Arguments], Sequence[Any]]
 Describe = Callable[[str], list[Column]]
-"""Gives the columns of a query."""
+"""This callback returns the result columns of a query."""
 
 MOST_READ_KEYS = 256
-"""DuckDB is faster for a query of more."""
+"""DuckDB is faster for a query of more keys than this."""
 _MOST_DOCUMENTS = 8
-"""DuckDB is faster at applying JSON operators to more rows."""
+"""DuckDB is faster at applying JSON operators to more rows than this."""
 
 _CLAUSES: dict[type, tuple[str, ...]] = {
     exp.Select: ("expressions", "from_", "where", "limit", "order", "distinct"),
@@ -52,16 +51,19 @@ _NO_POINT = "it does not name single rows of one table by their primary key"
 
 @dataclass(slots=True, eq=False)
 class PointPlan:
-    """All statements of one shape.
+    """A `PointPlan` is the compiled form of all statements of one shape.
 
-    rows: the values of each inserted row; for other verbs, of the one primary key. filters: the further conditions on
-    an existing row. assigned: its new values by position. On conflict, both see the proposed row behind it.
-    columns, output: the result, and the positions of its values. fixed: the literals that must be as they were, by
-    their numbers. is_zoned: whether it is right only in the time zone UTC. checks_keys: whether an INSERT can violate a
-    constraint that spans shards. has_plain_output: whether Arrow made of the result's values is that of DuckDB.
-    key_set: in a query of several keys, the position of the column that tells them apart, and what gives its values.
-    row_set: what makes the result of such a query. computed: the result columns that are expressions, whose positions
-    follow those of the row. is_random: whether it generates a UUID.
+    - `rows` computes each inserted row or, for other verbs, the single primary key.
+    - `filters` are further conditions on an existing row, and `assigned` computes its new values by position. In an
+      upsert, both see the proposed row appended to the existing one.
+    - `columns` describes the result, and `output` has the positions of its values.
+    - `computed` evaluates the result expressions, whose positions follow those of the row.
+    - `has_plain_output` says that converting the result's values to Arrow gives the same as DuckDB would.
+    - `fixed` has the literals, by index, that must be unchanged for the plan to apply.
+    - `is_zoned` means that the plan is correct only in UTC, and `is_random` that it generates a UUID.
+    - `checks_keys` means that an INSERT can violate a cross-shard constraint.
+    - In a query of several keys, `key_set` has the position of the varying column and the function that gives its
+      values, and `row_set` builds the result.
     """
 
     table: PointTable
@@ -90,7 +92,7 @@ class PointPlan:
 def compile_shape(
     shape: str, literals: Sequence[str], find: Callable[[tuple[str, ...]], PointTable], describe: Describe
 ) -> PointPlan:
-    """find: gives the table of a name. Raises UnsupportedError."""
+    """Compile a statement shape. `find` resolves a table name. Raises UnsupportedError."""
     markers = markers_of(shape, literals)
     if markers is None:
         raise UnsupportedError(_NO_POINT)
@@ -141,7 +143,7 @@ def _after_constants(constants: Sequence[Evaluate], value: Evaluate, arguments: 
 
 
 def _require(node: object, kind: type[exp.Expr], *parts: str) -> exp.Expr:
-    """The node, if it is of this kind and has no other parts."""
+    """Return `node` if it is of this kind and has only these parts. Otherwise raise UnsupportedError."""
     if not isinstance(node, kind) or any(value and name not in parts for name, value in node.args.items()):
         raise UnsupportedError(_NO_POINT)
     return node
@@ -167,7 +169,7 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
 
 
 def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) -> Evaluate:
-    """The new value of a column; for None, its default."""
+    """Compile the new value of a column, or its default if `node` is None."""
     kind = plan.table.layout.fields[at][1]
     is_word = isinstance(node, exp.Var) or (
         isinstance(node, exp.Column) and not node.table and not node.this.quoted
@@ -226,7 +228,7 @@ def _where(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
 
 
 def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
-    """The values that IN or BETWEEN allow for a column of the primary key, each once."""
+    """Compile the distinct values that IN or BETWEEN allows for a primary key column."""
     _require(condition, type(condition), "this", "expressions", "low", "high")
     nodes = condition.expressions or [condition.args.get("low"), condition.args.get("high")]
     if not all(node and not node.find(exp.Column, exp.Predicate) for node in nodes):
@@ -247,7 +249,7 @@ def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
 
 
 def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: Describe) -> None:
-    if any(item.alias.isdigit() for item in root.expressions):  # It may stand for a literal.
+    if any(item.alias.isdigit() for item in root.expressions):  # The alias may be a literal's marker.
         raise UnsupportedError("an alias is a string")
     plan.row_set.aggregates = [aggregate_of(compiler, item.unalias()) for item in root.expressions]
     listed = ", ".join(map(compiler.written, root.expressions))
@@ -256,7 +258,7 @@ def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: D
 
 
 def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
-    """DISTINCT, ORDER BY and LIMIT, over plain columns."""
+    """Compile DISTINCT, ORDER BY and LIMIT over plain columns."""
     row_set, order, distinct = plan.row_set, root.args.get("order"), root.args.get("distinct")
     if (limit := root.args.get("limit")) is not None:
         count = compiler.written(_require(limit, exp.Limit, "expression").expression)
@@ -312,7 +314,7 @@ def _computed(plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name
 def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: Callable[[int], str]) -> None:
     listed = root if isinstance(root, exp.Select) else root.args.get("returning")
     for number, item in enumerate(listed.expressions if listed else ()):
-        if item.alias.isdigit():  # It may stand for a literal.
+        if item.alias.isdigit():  # The alias may be a literal's marker.
             raise UnsupportedError("an alias is a string")
         if not isinstance(item.unalias(), exp.Star | exp.Column):
             _computed(plan, compiler, item, partial(name, number))

@@ -1,7 +1,7 @@
-"""Runs point statements on the transaction's write sets, the memtables and the row caches.
+"""This module runs point statements on the transaction's write sets, the memtables and the row caches.
 
-Promises: a statement has the effect and the result that it would have in DuckDB. If it is left to DuckDB, it has
-changed nothing, and holds no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.
+A statement has the same effect and result as in DuckDB. If it falls back to DuckDB, it has changed nothing, and holds
+no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.
 """
 
 from __future__ import annotations
@@ -51,18 +51,18 @@ from .values import UnsupportedError
 
 _CACHE_SHARE = 8
 _CACHE_BYTES_MAX = 1 << 30
-"""All row caches together take an eighth of `memory_limit`, and at most so much."""
+"""All row caches together take an eighth of `memory_limit`, up to this size."""
 _MISSES_PER_SHARD = 2
-"""A list of rows that needs more lookups in DuckDB is faster there."""
+"""A statement with more cache misses per shard than this runs faster in DuckDB."""
 _KEY_SET_OR_JSON = re.compile(r"(?i)\b(?:between|in|json_type)\b")
 _MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
 
 _Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
-"""A shard, a key, the old row, the new one, and the positions that an update sets."""
+"""A write consists of a shard, a key, the old row, the new row, and the positions that an update sets."""
 
 
 def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a statement; None if it is left to DuckDB. Raises errors.Error."""
+    """Run a point statement, or return None to fall back to DuckDB. Raises errors.Error."""
     if (found := fingerprint(sql)) is None:
         return None
     catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
@@ -88,14 +88,14 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
             return execution.select(bindings[0])
         if listed is None:
             return execution.write(bindings, sql, parameters)
-        with recording(context.execution):  # For the trace of its commit.
+        with recording(context.execution):  # This lets its commit be traced.
             return execution.write(bindings, sql, parameters)
     except UnsupportedError:
         return None
 
 
 def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
-    """The plan of a text for `try_point`, and the values of its literals, if it has one. Raises errors.Error."""
+    """Return a statement's plan for `try_point` with its literal values, or None. Raises errors.Error."""
     found = fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).find(*found)
     if (
@@ -112,13 +112,13 @@ def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None
 def try_point(
     context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
 ) -> Result | None:
-    """Run a statement if that needs no wait and no commit; else None. A query gives values, never Arrow."""
+    """Run a statement if it needs no wait or commit, or else return None. A query never returns Arrow."""
     execution = _Execution(context, catalog, plan, waits=False)
     try:
         if _obstacle(context, plan, sql):
             return None
         return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
-    except (UnsupportedError, Error):  # Whoever may wait meets the error again, and handles it.
+    except (UnsupportedError, Error):  # The path that may wait hits the error again, and handles it.
         return None
 
 
@@ -146,19 +146,19 @@ def write_task(
 
 
 def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
-    """DuckDB has run this statement, so the next of its shape may take the fast path."""
+    """Record that DuckDB has run this statement, so that the next one of its shape may take the fast path."""
     if not context.has_own_macros and (found := fingerprint(sql)) is not None:
         context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
 
 
 def accept_query(context: Context, sql: str) -> None:
-    """As `accept`, for a query that was planned. Most are no candidates, and would only displace those."""
+    """Call `accept` for a planned query if it looks like a candidate. Other queries would only evict candidates."""
     if len(sql) <= LONGEST_SHAPE and _KEY_SET_OR_JSON.search(sql) and not _MORE_THAN_ROWS.search(sql):
         accept(context, sql)
 
 
 def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
-    """Run a known INSERT with its generated keys written out, which may make it a point statement; else None."""
+    """Run a known INSERT with its generated keys inlined, which may make it a point statement, or return None."""
     found, transactions = fingerprint(statement.written), context.connections.transactions
     if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
         return None
@@ -170,7 +170,7 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
 
 
 def path_of(context: Context, sql: str) -> str:
-    """For EXPLAIN: what runs a statement when it is repeated, and why. Raises errors.Error."""
+    """Describe for EXPLAIN which path runs a statement when it is repeated, and why. Raises errors.Error."""
     found = fingerprint(sql.strip())
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
     if isinstance(plan, str):
@@ -181,7 +181,7 @@ def path_of(context: Context, sql: str) -> str:
 
 
 def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
-    """Why the session cannot use a plan now; empty if it can."""
+    """Return why the session cannot use a plan now, or an empty string if it can."""
     if context.own_settings.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
     settings = context.connections.deviating(context.gateway.settings_version)
@@ -225,7 +225,7 @@ class _KeyLockedError(UnsupportedError):
 
 
 class _Unread(list[Row]):
-    """Rows as a `RowSource`: a client that asks for Arrow then has DuckDB run the query."""
+    """This `RowSource` makes rows appear unread, so that DuckDB reruns the query if the client asks for Arrow."""
 
     def fetchall(self) -> list[Row]:
         return self.fetchmany(len(self))
@@ -237,9 +237,9 @@ class _Unread(list[Row]):
 
 
 class _Execution:
-    """One statement. Its methods raise UnsupportedError to leave it to DuckDB, and errors.Error.
+    """An `_Execution` runs one statement. It raises errors.Error, or UnsupportedError to fall back to DuckDB.
 
-    waits: False if they raise UnsupportedError in place of any wait, for a lock or for DuckDB.
+    If `waits` is False, it raises UnsupportedError instead of waiting for a lock or for DuckDB.
     """
 
     __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions", "_waits")
@@ -283,7 +283,7 @@ class _Execution:
                 numbers = sorted(set(numbers))
         except ProgrammingError:
             raise UnsupportedError from None
-        if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that keeps DDL away.
+        if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that blocks DDL.
             raise UnsupportedError
         execution = self._context.execution
         execution.tier, execution.shards = Tier.SPLIT if numbers[1:] else Tier.ROUTE, tuple(numbers)
@@ -302,7 +302,7 @@ class _Execution:
     def _read_many(
         self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
     ) -> list[Row | None]:
-        """The rows of keys on their shards, from one consistent snapshot."""
+        """Return the rows for (shard, key) pairs, from one consistent snapshot."""
         if not places or any(None in key for _, key in places):
             raise UnsupportedError
         rows = self._cached_rows(transaction, places)
@@ -320,7 +320,7 @@ class _Execution:
     def _cached_rows(
         self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
     ) -> list[Row | None]:
-        """What memory has of these rows while no commit becomes visible; UNKNOWN for the others."""
+        """Read rows from memory while no commit becomes visible. A cache miss yields UNKNOWN."""
         layout, shared = self._plan.table.layout, self._transactions.shared
         own, gate = transaction.write_sets if transaction else {}, shared.gate
 
@@ -338,7 +338,7 @@ class _Execution:
             return [read(*place) for place in places]
 
     def _fill(self, missed: Sequence[tuple[int, Key]]) -> None:
-        """Read the pages of these keys, unless that would take longer than DuckDB's query, or be in vain."""
+        """Load the pages of these keys into the row cache, unless that would be futile or slower than DuckDB."""
         pages = {(number, page_of(key)): (number, key) for number, key in missed}
         caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
         are_settled = [cache.note_miss(self._plan.table.layout) for cache in caches.values()]
@@ -370,7 +370,7 @@ class _Execution:
         return self._result(rows)
 
     def write_when_locked(self, arguments: list[Any], uses: Uses) -> Task[Result | None]:
-        """Do `try_write`, and wait for the keys that others have locked. Only these waits raise errors."""
+        """Call `try_write`, waiting for keys that other transactions have locked. Only the waits raise errors."""
         own, awaited = self._transactions, None
         while True:
             try:
@@ -386,12 +386,12 @@ class _Execution:
                 return None
 
     def try_write(self, arguments: list[Any], uses: Uses) -> Result:
-        """As `write`, in the open transaction."""
+        """Run a write like `write`, but in the open transaction and without waiting."""
         transaction = self._transactions.current
         if transaction is None or transaction.writers or transaction.read_only:
             raise UnsupportedError
         for earlier in transaction.write_sets.values():
-            if earlier.size_bytes >= FLUSH_BYTES // 2:  # It is about to be spilled.
+            if earlier.size_bytes >= FLUSH_BYTES // 2:  # The write set is about to be spilled.
                 raise UnsupportedError
         if not self._transactions.try_lock_tables(
             uses, lambda: self._context.gateway.catalog is self._catalog
@@ -425,7 +425,7 @@ class _Execution:
     def _writes(
         self, transaction: Transaction, bindings: Sequence[list[Any]], sql: str, parameters: Parameters
     ) -> tuple[list[_Write], list[Row]]:
-        """Lock and compute what the statement writes. Also gives the rows for RETURNING."""
+        """Lock the statement's rows, and return its writes and the rows for RETURNING."""
         plan, width, given = self._plan, len(self._plan.table.layout.key), []
         if self._context.gateway.catalog.version != self._catalog.version:
             raise UnsupportedError
@@ -453,7 +453,7 @@ class _Execution:
     def _change(
         self, arguments: Arguments, old: Row | None, given: Row
     ) -> tuple[Row | None, Collection[int] | None] | None:
-        """The new row and the positions that were set, as `WriteSet.put` takes them; None if nothing changes."""
+        """Return the new row and its assigned positions for `WriteSet.put`, or None if nothing changes."""
         plan = self._plan
         if old is None and plan.verb == "INSERT" and not plan.resolves_conflicts:
             return given, None
@@ -471,7 +471,10 @@ class _Execution:
         return new, values
 
     def _matches(self, arguments: Arguments, row: Row | None) -> bool:
-        """Evaluates every filter, also without a row, since DuckDB would raise the error of a constant."""
+        """Return whether a row matches.
+
+        All filters run, even without a row, to raise a constant's error like DuckDB.
+        """
         results = [condition(arguments, row or self._nulls()) for condition in self._plan.filters]
         return all(results)
 
@@ -479,7 +482,7 @@ class _Execution:
         return (None,) * len(self._plan.table.columns)
 
     def _lock(self, rows: Sequence[Row], sql: str, parameters: Parameters) -> list[PinnedKey]:
-        """Lock rows or primary keys; the place of each."""
+        """Lock the given rows or primary keys, and return the shard and lock key of each."""
         context, table = self._context, self._plan.table
         if table.shard_key:
             places = [*map(table.place, rows)]
@@ -510,7 +513,7 @@ class _Execution:
         return places
 
     def _try_lock(self, keys: Sequence[PinnedKey]) -> None:
-        """For a transaction that has neither a writer nor a snapshot to renew."""
+        """Lock keys without waiting, for a transaction that has no writer or snapshot to refresh."""
         shared, transaction = self._transactions.shared, self._transactions.open()
         for number, key in keys:
             if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):
@@ -519,7 +522,7 @@ class _Execution:
             raise UnsupportedError
 
     def _lookup(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
-        """The row of a primary key as the transaction sees it."""
+        """Return the row for a primary key as the transaction sees it, or None if there is none."""
         if None in key:
             raise UnsupportedError
         layout, stores = self._plan.table.layout, self._transactions.shared.stores

@@ -1,7 +1,7 @@
-"""Compiles a short list of SQL expressions to Python functions.
+"""This module compiles a small subset of SQL expressions to Python functions.
 
-Promises: a function gives DuckDB's result, or raises UnsupportedError, as it does for an overflow. It evaluates all
-operands, so that it does not miss an error which DuckDB finds by folding constants.
+A function returns DuckDB's result or raises UnsupportedError, for example on overflow. It evaluates all operands, so
+that it does not miss an error that DuckDB finds by constant folding.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from .syntax import CALL_PREFIX, Verbatim
 from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, checked, decimal_size, type_name
 
 Arguments = Sequence[Any]
-"""The parameters of a statement, the values of its literals, and last its time."""
+"""The arguments are a statement's parameters, then the values of its literals, and finally its time."""
 Evaluate = Callable[[Arguments, Row], Any]
 
 _COMPARISONS = {
@@ -43,9 +43,10 @@ _NARROW_WIDTH, _SMALL_SCALE = 18, 12
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """type: None for a literal or a parameter, which takes the type of its context. slot: of such an argument.
+    """A `Term` is a compiled expression.
 
-    is_constant: it is an argument, or a function of one alone.
+    `type` is None for a literal or parameter, which takes the type of its context and is the argument at `slot`.
+    `is_constant` means that the term is an argument, or a function of a single argument.
     """
 
     evaluate: Evaluate
@@ -58,10 +59,11 @@ NULL = Term(lambda _arguments, _row: None)
 
 
 class Compiler:
-    """For the expressions of one statement or table.
+    """A `Compiler` compiles the expressions of one statement or table.
 
-    columns: the position in the row and the type, by folded qualifier and name. slots: the position among the arguments
-    of each literal, by the text that stands for it; None where literals are constants. written: their real texts.
+    `columns` maps a folded (qualifier, name) to its position in the row and its type. `slots` maps each literal's
+    marker to its position among the arguments, and is None if literals are constants. `written` maps markers to the
+    original literals.
     """
 
     def __init__(
@@ -72,32 +74,32 @@ class Compiler:
     ) -> None:
         self.columns = columns
         self.is_zoned = False
-        """Whether a result is right only in the time zone UTC."""
+        """This is true if a result is correct only in UTC."""
         self.used: set[int] = set()
-        """The slots that may have any value."""
+        """These slots are read at run time, and so may have any value."""
         self.is_lazy = False
-        """Whether an operand may go unevaluated, as in a branch of CASE."""
+        """This is true if an operand may go unevaluated, as in a branch of CASE."""
         self.constants: list[Evaluate] = []
-        """These convert the arguments from then on. DuckDB may reject those even where no row needs them."""
+        """These argument conversions in lazy code always run, since DuckDB may reject even an unused argument."""
         self._slots = slots
         self._written = written or {}
 
     def value(self, node: exp.Expr, kind: str) -> Evaluate:
-        """An expression, cast to a type. Raises UnsupportedError."""
+        """Compile an expression and cast it to `kind`. Raises UnsupportedError."""
         return self._cast(self._term(node), kind).evaluate
 
     def condition(self, node: exp.Expr) -> Evaluate:
-        """A Boolean expression. Raises UnsupportedError."""
+        """Compile a Boolean expression. Raises UnsupportedError."""
         return self._boolean(node).evaluate
 
     def operand(self, node: exp.Expr, kind: str) -> Evaluate:
-        """An expression that is compared with a column of this type. Raises UnsupportedError."""
+        """Compile an expression that is compared with a column of type `kind`. Raises UnsupportedError."""
         term = self._term(node)
         _common_type([term, Term(NULL.evaluate, kind)])
         return self._cast(term, kind).evaluate
 
     def column(self, node: exp.Expr) -> tuple[int, str]:
-        """The position and type of a column. Raises UnsupportedError."""
+        """Return the position and type of a column. Raises UnsupportedError."""
         is_name = isinstance(node, exp.Identifier | exp.Column) and not node.text("db") and not node.is_star
         found = self.columns.get((folded(node.text("table")), folded(node.name))) if is_name else None
         if found is None:
@@ -105,7 +107,7 @@ class Compiler:
         return found
 
     def written(self, node: exp.Expr) -> str:
-        """The SQL of an expression with its real literals."""
+        """Return the SQL of an expression with its original literals."""
         sql = re.sub(f"(?i){CALL_PREFIX}", "", node.sql(dialect=Verbatim))
         for marker, literal in reversed(list(self._written.items())):
             sql = sql.replace(marker, literal)
@@ -248,12 +250,12 @@ class Compiler:
 
 
 def negated(value: Any) -> Any:
-    """A numeric literal with a minus before it."""
+    """Negate the value of a numeric literal exactly."""
     return EXACT.minus(value) if isinstance(value, Decimal) else -value
 
 
 def _number(value: Any) -> Any:
-    if type(value) is str:  # DuckDB may take it for a date.
+    if type(value) is str:  # DuckDB may interpret a string as a date.
         raise UnsupportedError("an operand is a string")
     return value
 
@@ -265,7 +267,7 @@ def _within_scale(scale: int, value: Any) -> Any:
 
 
 def _common_type(terms: Sequence[Term]) -> str:
-    """A type in which operands have the result that DuckDB gets, if they fit it."""
+    """Return a type in which the operands give DuckDB's result, provided that they fit it."""
     kinds = {term.type for term in terms if term.type}
     others = kinds.difference(SIGNED)
     if kinds and not others:
@@ -323,7 +325,7 @@ def binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str
 
 
 def _connected(terms: Sequence[Term], decisive: bool) -> Term:
-    """OR if one true operand decides, AND if a false one does."""
+    """Combine terms with a three-valued OR if `decisive` is True, or AND if it is False."""
 
     def evaluate(arguments: Arguments, row: Row) -> bool | None:
         values = [term.evaluate(arguments, row) for term in terms]

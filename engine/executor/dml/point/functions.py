@@ -41,7 +41,7 @@ _FORMATS = frozenset({"%d", "$[%d]", r'"\u0000K%07d%s'})
 class Signature(NamedTuple):
     """This is one overload of a function. Its parameters are types or keys of `CONVERSIONS`, separated by spaces.
 
-    is_strict: a NULL argument makes the result NULL. Otherwise a call with one is left to DuckDB.
+    With `is_strict`, a NULL argument makes the result NULL. Otherwise such a call is left to DuckDB.
     """
 
     parameters: str

@@ -38,7 +38,7 @@ def _integer(text: str) -> Any:
 
 
 def _fraction(text: str) -> Any:
-    """Both Python and DuckDB write the numbers in this range without an exponent."""
+    """Parse a float, if it is in the range that both Python and DuckDB write without an exponent."""
     return checked(value := float(text), 1e-4 <= abs(value) < 1e15 or not text.strip("0."))
 
 
